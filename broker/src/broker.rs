@@ -75,7 +75,7 @@ use crate::server::BrokerService;
 use crate::share::{self, Persister, SharePartitions};
 use crate::tasks::{
     applier, cleaner, controller_requests, free_space, group_commit, isr_proposals, leader_recovery,
-    log_dir_moves, maintenance, marker_sender, replica_fetcher, stalled_dirs,
+    log_check, log_dir_moves, maintenance, marker_sender, replica_fetcher, stalled_dirs,
 };
 use crate::verification::TransactionVerifier;
 
@@ -806,13 +806,14 @@ fn start_background(
     background.spawn(leader_recovery::run(ctx.clone(), task_receivers.recoveries, background.cancelled()));
     background.spawn(isr_proposals::watch_lag(ctx.clone(), background.cancelled()));
 
-    // Compaction, fsyncs and free space.
+    // Compaction, fsyncs, free space and the check for damage.
     background.spawn(cleaner::run(ctx.clone(), background.clone()));
     let syncs =
         group_commit::run(ctx.replicas.clone(), task_receivers.syncs, Handle::current(), background.clone());
     background.spawn_on(syncs, control);
     for log_dir in 0..ctx.replicas.dirs().len() {
         background.spawn(free_space::run(ctx.replicas.clone(), log_dir, background.cancelled()));
+        background.spawn(log_check::run(ctx.clone(), log_dir, background.cancelled()));
     }
     background.spawn(maintenance::flush_by_time(ctx.clone(), background.cancelled()));
 

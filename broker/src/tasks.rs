@@ -8,6 +8,7 @@ pub(crate) mod free_space;
 pub(crate) mod group_commit;
 pub(crate) mod isr_proposals;
 pub(crate) mod leader_recovery;
+pub(crate) mod log_check;
 pub(crate) mod log_dir_moves;
 pub(crate) mod maintenance;
 pub(crate) mod marker_sender;

@@ -37,3 +37,15 @@ tests:
       - { alertname: KafkaClusterDown, eval_time: 8m, exp_alerts: *down }
       - { alertname: KafkaClusterDown, eval_time: 24h, exp_alerts: *down }
       - { alertname: KafkaClusterDown, eval_time: 24h10m }
+
+  - name: damage is an alert only if it is not repaired
+    interval: 1m
+    input_series:
+      - { series: 'minikafka_damaged_replicas{instance="repaired"}', values: 0 1 0x10 }
+      - { series: 'minikafka_damaged_replicas{instance="alone"}', values: 0 2x10 }
+    alert_rule_test:
+      - alertname: KafkaDamagedRecords
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { instance: alone, severity: critical }
+            exp_annotations: { summary: "2 replicas on alone have damaged records, and no intact copy is available" }

@@ -41,6 +41,11 @@ groups:
         expr: max_over_time(minikafka_log_dir_below_reserve[5m]) > 0
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} rejects records until disk space is freed" }
+      - alert: KafkaDamagedRecords
+        expr: minikafka_damaged_replicas > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "{{ $value }} replicas on {{ $labels.instance }} have damaged records, and no intact copy is available" }
       # In its last 30 days and the last quarter of its life. Automatic renewal usually happens when a third is left.
       - alert: KafkaCertificateExpiring
         expr: minikafka_certificate_remaining_seconds < clamp_max(minikafka_certificate_lifetime_seconds / 4, 30 * 86400)

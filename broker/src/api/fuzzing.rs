@@ -170,6 +170,7 @@ pub fn encode_fetch(
             is_held_back: false,
             is_stalled: false,
             is_cut_off: false,
+            tombstones_from: None,
             cold: None,
         }
     });

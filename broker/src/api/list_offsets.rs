@@ -226,9 +226,23 @@ impl Lookup {
                 {
                     continue;
                 }
-                Err(SearchError::Read(error)) => Err(self.replicas.read_failed(partition, &error)),
+                Err(SearchError::Read(error)) => Err(self.search_failed(partition, error).await),
             };
         }
+    }
+
+    /// A search reads only headers, so the check of a segment must tell which records are damaged.
+    async fn search_failed(&self, partition: &Arc<Partition>, error: ReadError) -> ErrorCode {
+        let suspect = match &error {
+            ReadError::Damaged(offsets) => offsets.start,
+            ReadError::Corrupt { base_offset, .. } => *base_offset,
+            _ => return self.replicas.read_failed(partition, &error),
+        };
+
+        let (replicas, checked) = (self.replicas.clone(), partition.clone());
+        let check = move || replicas.check_suspect(&checked, suspect);
+        let code = self.replicas.read_blocking(partition.log_dir(), check).await.flatten();
+        code.unwrap_or(ErrorCode::CORRUPT_MESSAGE)
     }
 
     fn check_high_watermark(&self, state: &PartitionState, high_watermark: i64) -> Result<(), ErrorCode> {

@@ -115,6 +115,8 @@ pub struct PartitionSnapshot {
     pub is_leader: bool,
     /// Whether the replica's log directory has failed.
     pub is_offline: bool,
+    /// Whether the log has damaged records.
+    pub is_damaged: bool,
     /// The size of the ISR.
     pub in_sync: usize,
     /// The number of replicas.
@@ -365,6 +367,7 @@ impl PartitionSnapshot {
             partition: partition.name.partition,
             is_leader: state.is_leader(),
             is_offline: partition.is_offline(),
+            is_damaged: state.damaged_offsets().next().is_some(),
             in_sync: state.isr.len(),
             replicas: state.replicas.len(),
             min_in_sync: state.min_isr(),

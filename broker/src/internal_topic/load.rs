@@ -115,11 +115,11 @@ fn pieces(partition: &Arc<Partition>) -> impl Iterator<Item = Result<bytes::Byte
         let slice = {
             // If the log directory has failed, return an error. Simply ending the iteration would make the
             // coordinator treat a partly loaded log as complete.
-            let Ok(state) = partition.lock_unless_offline() else {
+            let Ok(mut state) = partition.lock_unless_offline() else {
                 let error = std::io::Error::other("the log directory is offline");
                 return Some(Err(read_error(partition, error)));
             };
-            partition.read(&state, next, PIECE_BYTES, ReadBound::LogEnd, true)
+            partition.read(&mut state, next, PIECE_BYTES, ReadBound::LogEnd, true)
         };
 
         // Read the bytes after the partition's lock has been released.

@@ -19,8 +19,8 @@ pub struct CleaningCounts {
     pub longest: Duration,
     /// The size in bytes of the log range that was cleaned last, before and after the cleaning.
     pub last_bytes: (u64, u64),
-    /// The number of partitions that are excluded from cleaning until a restart, because their files are
-    /// corrupt.
+    /// The number of partitions that are excluded from cleaning until a restart, because their records are
+    /// invalid.
     pub uncleanable: usize,
 }
 

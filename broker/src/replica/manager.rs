@@ -14,6 +14,7 @@
 
 mod apply;
 pub(crate) mod checkpoints;
+mod checks;
 mod deletions;
 mod duplicates;
 mod failures;
@@ -52,7 +53,7 @@ use self::older_metadata::Announcement;
 use self::settings::SettingsOfTopics;
 use self::stall_probe::StallProbe;
 use self::stray_folders::Strays;
-pub(crate) use self::task_channels::{DirAssignment, Removal, TaskReceivers, TaskSenders, channels};
+pub(crate) use self::task_channels::{Removal, TaskReceivers, TaskSenders, channels};
 use self::unavailable::Unavailable;
 pub(crate) use self::unclaimed::UnclaimedLog;
 use self::unopened::Unopened;

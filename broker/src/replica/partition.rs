@@ -29,10 +29,12 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use net::monotonic_ms;
 use parking_lot::{Condvar, Mutex};
+use protocol::ErrorCode;
 use storage::{Log, LogSlice, ReadError, StorageError, TopicPartition};
 use uuid::Uuid;
 
 use self::activity::{Activity, TaskHandles};
+use crate::clock;
 use crate::config::TopicSettings;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::Traffic;
@@ -43,7 +45,7 @@ use crate::replica::stall_detector::StallDetector;
 use crate::replica::waiters::Waiters;
 
 pub(crate) use activity::ReplicaSenders;
-pub(crate) use effects::IsrProposal;
+pub(crate) use effects::{DirAssignment, IsrProposal};
 pub(crate) use following::{LeaderOffsets, Truncation, append_copied};
 pub(crate) use lock::{Locked, LockedLog};
 pub(crate) use reading::Reader;
@@ -66,9 +68,11 @@ pub(crate) struct PartitionState {
     pub(crate) last_matched_epoch: i32,
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
-    /// How many times the log was truncated to repair a hole, which is a range of missing or damaged records
-    /// ([`repair`]).
+    /// How many times the log was emptied, or was truncated to repair a hole ([`repair`]).
     pub(crate) repairs: u32,
+    /// Compaction has removed no tombstone or transaction marker from this offset on. It is not stored, so it
+    /// begins at the log end.
+    pub(crate) tombstones_from: i64,
     /// A new high watermark to pass to the [`Partition::on_commit`] callback once the lock is released.
     unreported_commit: Option<i64>,
     activity: Activity,
@@ -203,6 +207,7 @@ impl Partition {
             is_marked_deleted: AtomicBool::new(false),
             logged_damage: AtomicI64::new(-1),
             state: Mutex::new(PartitionState {
+                tombstones_from: log.log_end_offset(),
                 log,
                 replica,
                 settings,
@@ -264,9 +269,8 @@ impl Partition {
         self.is_marked_deleted.load(Ordering::Acquire)
     }
 
-    /// Returns whether to log corruption in the segment with this base offset. Returns false if the previous
-    /// call was for the same segment, because clients keep retrying the read and would flood the broker's
-    /// log.
+    /// Returns whether to log or examine a failed read at this offset. Returns false if the previous call was for
+    /// the same offset, because clients keep retrying the read.
     pub(crate) fn is_new_damage(&self, segment: i64) -> bool {
         self.logged_damage.swap(segment, Ordering::Relaxed) != segment
     }
@@ -353,21 +357,29 @@ impl Partition {
         on_disk.min(state.log.log_start_offset())
     }
 
-    /// Finds the records from `offset` on.
+    /// Finds the records from `offset` on. The rules learn of any damage.
     pub(crate) fn read(
         &self,
-        state: &PartitionState,
+        state: &mut PartitionState,
         offset: i64,
         max_bytes: usize,
         bound: ReadBound,
         min_one_batch: bool,
     ) -> Result<LogSlice, ReadError> {
-        let offsets = self.offsets(state);
-        let slice = state.log.read(offset, max_bytes, offsets.bound(bound), min_one_batch)?;
+        let bound = self.offsets(state).bound(bound);
+        let slice = state.log.read_at_time(offset, max_bytes, bound, min_one_batch, clock::now_ms());
+        let slice = slice.inspect_err(|error| _ = self.report_damage(state, error))?;
         if slice.len > 0 {
             self.before_read()?;
         }
         Ok(slice)
+    }
+
+    /// Tells the rules if a read has found damage, and returns the error code for the reader then.
+    pub(crate) fn report_damage(&self, state: &mut PartitionState, error: &ReadError) -> Option<ErrorCode> {
+        let ReadError::Damaged(offsets) = error else { return None };
+        self.step(state, Input::Damaged(offsets.clone()));
+        Some(state.error_for_damage(offsets))
     }
 }
 
@@ -427,7 +439,6 @@ impl Offsets {
 #[cfg(test)]
 pub(crate) mod tests {
     use metadata::partition::PartitionRegistration;
-    use protocol::ErrorCode;
     use storage::{AppendError, AppendOrigin};
 
     use super::*;

@@ -12,6 +12,7 @@
 //! The scripts in `broker/tests/replication` show each rule at work.
 
 mod commit;
+mod damage;
 mod doubt;
 mod isr;
 pub(crate) mod leadership;
@@ -20,6 +21,7 @@ mod roles;
 mod syncs;
 #[cfg(test)]
 mod tests;
+mod tombstones;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,6 +32,7 @@ use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::ErrorCode;
 use smallvec::SmallVec;
 
+use self::damage::Damage;
 use self::leadership::{FollowerFetch, Leadership};
 use self::recovering::Recovery;
 use self::syncs::SyncState;
@@ -42,6 +45,7 @@ pub(crate) use doubt::{Contact, Timing};
 pub(crate) use isr::{CommittedIsr, IsrChange};
 pub(crate) use roles::Applied;
 pub(crate) use syncs::{NextSync, expiring_end};
+pub(crate) use tombstones::TOMBSTONES_FROM_TAG;
 
 /// A list of broker ids. Up to four are stored without an allocation.
 type Brokers = SmallVec<i32, 4>;
@@ -89,6 +93,9 @@ pub(crate) struct Replica {
     /// Whether this follower has caught up and rejoined the ISR after losing records. The flag is reset when
     /// `loss` is cleared.
     pub(crate) has_rejoined: bool,
+    /// Whether this follower began with an empty log, and has not caught up yet. See [`tombstones`].
+    pub(crate) is_new_copy: bool,
+    damage: Option<Box<Damage>>,
     sync: SyncState,
 }
 
@@ -132,6 +139,8 @@ pub(crate) enum Input<'a> {
     MetadataRestored,
     /// The topic's settings or the live brokers have changed, or retention has deleted records.
     Changed,
+    /// The stored bytes of these offsets have changed.
+    Damaged(Range<i64>),
 
     /// The leader has appended a batch.
     Appended {
@@ -177,6 +186,7 @@ pub(crate) enum Input<'a> {
     Copied {
         leader_high_watermark: i64,
         expiring_end: Option<i64>,
+        was_empty: bool,
     },
     /// The follower has removed the end of its log, or all of it.
     Truncated {
@@ -184,6 +194,8 @@ pub(crate) enum Input<'a> {
     },
     /// The leader lacks the records of this follower's hole too.
     HoleAccepted,
+    /// The leader cannot read the batch at this offset.
+    LeaderDamaged(i64),
 
     /// A sync is about to begin, and will cover the whole log.
     SyncBegan,
@@ -225,7 +237,7 @@ pub(crate) struct Effects {
 
     /// Send this change to the controller.
     pub(crate) propose: Option<IsrChange>,
-    /// Report this replica as lost, so that the controller elects its successor.
+    /// Report this replica as lost, so that the controller removes it from the ISR and elects any successor.
     pub(crate) report_lost: bool,
     pub(crate) notice: Option<Notice>,
 }
@@ -239,6 +251,9 @@ pub(crate) enum Notice {
     WaitsForAnyReplica,
     LeadsDespiteLoss,
     HandsOverTo(i32),
+    /// The first damaged offset, and the one after the last.
+    Damaged(i64, i64),
+    NoIntactCopy(i64),
 }
 
 /// The arguments and the result of one call of [`Replica::step`].
@@ -267,6 +282,8 @@ impl Replica {
             is_copy: false,
             loss,
             has_rejoined: false,
+            is_new_copy: false,
+            damage: None,
             sync: SyncState::default(),
         }
     }
@@ -285,9 +302,12 @@ impl Replica {
             leadership.proposed_ms = now_ms;
         }
 
-        // Both follow from the state, so they hold after every input.
+        // These follow from the state, so they hold after every input.
         self.request_sync(&mut step);
         self.advance_high_watermark(&mut step);
+        if self.damage.is_some() {
+            self.heal(&mut step);
+        }
         step.effects
     }
 
@@ -298,6 +318,7 @@ impl Replica {
             Input::Resign => self.role = Role::None,
             Input::MetadataRestored => self.assume_lost_tail(),
             Input::Changed => {}
+            Input::Damaged(offsets) => self.record_damage(offsets, step),
 
             Input::Appended { acks, bytes, is_marker, has_rolled } => {
                 self.appended(acks, is_marker, step);
@@ -319,12 +340,14 @@ impl Replica {
             }
             Input::RecoveryCheck => self.recover(step),
 
-            Input::Copied { leader_high_watermark, expiring_end } => {
+            Input::Copied { leader_high_watermark, expiring_end, was_empty } => {
+                self.is_new_copy = (was_empty || self.is_new_copy) && step.log.end < leader_high_watermark;
                 self.sync.expires_before(expiring_end);
                 self.follow_high_watermark(leader_high_watermark, step);
             }
             Input::Truncated { is_full } => self.truncated(is_full, step),
             Input::HoleAccepted => self.lacks_only_tail(step),
+            Input::LeaderDamaged(offset) => self.leader_is_damaged(offset, step),
 
             Input::SyncBegan => self.begin_sync(step),
             Input::Synced(took) => self.end_sync(took, step),

@@ -210,9 +210,9 @@ impl DeadLetterQueues {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let (log_dir, DeadLetters { first, last, .. }) = (partition.log_dir(), *letters);
         let read = move || {
-            let state = partition.lock_unless_stalled()?;
+            let mut state = partition.lock_unless_stalled()?;
             let from = first.max(state.log.log_start_offset());
-            let slice = partition.read(&state, from, ROUND_BYTES, ReadBound::HighWatermark, true).ok()?;
+            let slice = partition.read(&mut state, from, ROUND_BYTES, ReadBound::HighWatermark, true).ok()?;
             drop(state);
 
             match slice.read().and_then(|bytes| Ok(originals(&bytes, first, last, max_bytes)?)) {

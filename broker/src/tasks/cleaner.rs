@@ -301,6 +301,10 @@ impl Cleaner {
 
         // A replicated offset of 0 keeps all tombstones and transaction markers.
         let replicated_offset = if self.is_isr_confirmed(claim) { claim.replicated_offset } else { 0 };
+        if let Ok(mut state) = partition.lock_unless_offline() {
+            let removed_to = replicated_offset.min(cleanable.first_uncleanable_offset);
+            state.tombstones_from = state.tombstones_from.max(removed_to);
+        }
 
         // Keep retention and directory moves from changing the files, and let the stall detector monitor the
         // work.
@@ -373,12 +377,18 @@ impl Cleaner {
         }
     }
 
-    /// Handles a failed cleaning. The log is retried after a backoff, unless it is corrupt.
+    /// Handles a failed cleaning. The log is retried after a backoff, unless it has invalid records.
     fn failed(&self, partition: &Partition, error: &CleanError) {
         let backoff = millis(self.ctx.settings().log_cleaner_backoff_ms);
         let pause = self.state.lock().schedule.failed(id_of(partition), backoff, Instant::now());
 
         match error {
+            // The cleaning goes on after the repair.
+            CleanError::Corrupt { base_offset, .. }
+                if self.ctx.replicas.check_suspect(partition, *base_offset).is_some() =>
+            {
+                return;
+            }
             CleanError::Corrupt { .. } => {
                 tracing::error!(
                     partition = %partition.name, "compaction of the partition is disabled until the next restart: {error}"
@@ -448,7 +458,7 @@ fn is_moving(replicas: &ReplicaManager, partition: &Partition) -> bool {
 }
 
 /// Returns the part of the log that can be cleaned, and the replica's view of the replication state. Returns
-/// `None` if the log is not compacted, is being moved, or is unavailable.
+/// `None` if the log is not compacted, is being moved, is damaged, or is unavailable.
 fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> {
     let replicas = &ctx.replicas;
     if is_moving(replicas, partition) {
@@ -457,7 +467,8 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
 
     // Read the cleanable range and the replication state under the same partition lock. This periodic check
     // must not mark an idle replica as active.
-    let mut state = partition.lock_unless_stalled()?;
+    let mut state =
+        partition.lock_unless_stalled().filter(|state| state.damaged_offsets().next().is_none())?;
     let found = state.without_activating().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {
         is_leader: state.is_leader(),

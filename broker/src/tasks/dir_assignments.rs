@@ -10,7 +10,7 @@ use protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsRespon
 use uuid::Uuid;
 
 use crate::cluster::request_queue::Queued;
-use crate::replica::manager::DirAssignment;
+use crate::replica::partition::DirAssignment;
 
 impl Queued for DirAssignment {
     type Request = AssignReplicasToDirsRequest;

@@ -57,7 +57,6 @@ fn take_step(ctx: &Context, partition: &Arc<Partition>) -> bool {
     match partition.recover() {
         Ok(RecoveryStep::Over) => return true,
         Ok(RecoveryStep::Wait) => {}
-        Ok(RecoveryStep::Leave) => ctx.replicas.report_lost(partition),
         Ok(RecoveryStep::Lead) => {
             applier::on_leader_recovered(ctx, partition);
             return true;

@@ -20,8 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::blocking::blocking;
 use crate::context::Context;
-use crate::replica::manager::DirAssignment;
 use crate::replica::manager::moves::{Move, MoveError, Progress};
+use crate::replica::partition::DirAssignment;
 use crate::tasks::controller_requests;
 
 /// The pause while the throttle is exceeded, the controller cannot be reached, or the log is busy.

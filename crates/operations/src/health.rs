@@ -61,6 +61,8 @@ kinds! {
     FailedLogDir: Problem, "Failed log directories";
     FullDisk: Problem, "Log directories that are full or below log.dir.reserved.space, and take no records",
         "Delete records or topics, lower the retention, or enlarge the disk";
+    DamagedRecords: Problem, "Damaged records that are not repaired",
+        "Start any stopped broker that has the partition. If no replica has an intact copy, see \"Skip a damaged batch\" in the manual";
     UnknownData: Problem, "Records of partitions that the metadata does not know",
         "Look for an error about a damaged or missing znode in the controller's log, and correct it";
     NoOffsetsTopic: Problem, "An internal topic cannot be created",
@@ -295,6 +297,9 @@ fn check_disks(snapshot: &Snapshot, found: &mut Subjects) {
                     format!("{} on broker {id} ({} free{reserved})", dir.path, size(space.usable)),
                 );
             }
+            dir.damaged
+                .iter()
+                .for_each(|place| found.add(Kind::DamagedRecords, format!("{place} on broker {id}")));
             dir.strays.iter().for_each(|name| found.add(Kind::StrayData, format!("{name} on broker {id}")));
         }
 

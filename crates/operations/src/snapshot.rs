@@ -117,6 +117,8 @@ pub struct LogDir {
     pub logs: BTreeMap<TopicPartition, u64>,
     /// The names of its stray folders that contain records.
     pub strays: Vec<String>,
+    /// Its damaged records.
+    pub damaged: Vec<String>,
     /// Whether the broker tells strays from other logs. Apache Kafka lists the leftovers of deleted topics as
     /// logs.
     pub lists_strays: bool,
@@ -300,7 +302,7 @@ impl Broker {
         let dirs = online.into_iter().map(|dir| {
             let details = DirDetails::read(dir);
             let lists_strays = details.is_some();
-            let DirDetails { reserved_bytes: reserved, strays } = details.unwrap_or_default();
+            let DirDetails { reserved_bytes: reserved, strays, damaged } = details.unwrap_or_default();
             let sizes = u64::try_from(dir.total_bytes).ok().zip(u64::try_from(dir.usable_bytes).ok());
             let space = sizes.filter(|(total, _)| *total > 0).map(|(total, usable)| Space {
                 total,
@@ -319,6 +321,7 @@ impl Broker {
                 is_cordoned: dir.is_cordoned,
                 logs: logs.collect(),
                 strays,
+                damaged,
                 lists_strays,
             }
         });

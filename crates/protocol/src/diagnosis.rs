@@ -15,6 +15,7 @@ use crate::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 const DEPTH_TAG: i32 = 20_000;
 const RESERVED_TAG: i32 = 20_000;
 const STRAYS_TAG: i32 = 20_001;
+const DAMAGED_TAG: i32 = 20_002;
 const UNREACHABLE_TAG: i32 = 20_000;
 const INVALID_CERTIFICATES_TAG: i32 = 20_001;
 const EXPIRING_CERTIFICATES_TAG: i32 = 20_002;
@@ -49,6 +50,8 @@ pub struct DirDetails {
     pub reserved_bytes: u64,
     /// The names of the folders that contain records, but belong to no topic or to other brokers.
     pub strays: Vec<String>,
+    /// The damaged records, such as `orders-0 at offsets 5 to 9`.
+    pub damaged: Vec<String>,
 }
 
 impl DirDetails {
@@ -57,16 +60,20 @@ impl DirDetails {
         let fields = &mut result.unknown_tagged_fields;
         fields.insert(RESERVED_TAG, Bytes::copy_from_slice(&self.reserved_bytes.to_be_bytes()));
         fields.insert(STRAYS_TAG, self.strays.join("/").into());
+        fields.insert(DAMAGED_TAG, self.damaged.join("/").into());
     }
 
     /// The details in a directory's result, if it has any.
     pub fn read(result: &DescribeLogDirsResult) -> Option<Self> {
         let fields = &result.unknown_tagged_fields;
         let reserved = field(fields, RESERVED_TAG).first_chunk().copied()?;
-        let strays = String::from_utf8_lossy(field(fields, STRAYS_TAG));
+        let list = |tag| {
+            String::from_utf8_lossy(field(fields, tag)).split_terminator('/').map(str::to_owned).collect()
+        };
         Some(Self {
             reserved_bytes: u64::from_be_bytes(reserved),
-            strays: strays.split_terminator('/').map(str::to_owned).collect(),
+            strays: list(STRAYS_TAG),
+            damaged: list(DAMAGED_TAG),
         })
     }
 }
@@ -138,8 +145,11 @@ mod tests {
         assert_eq!(Depth::of(&DescribeLogDirsRequest::default()), None);
         assert_eq!((read_unreachable(&response), DirDetails::read(&result)), (None, None));
 
-        let details =
-            DirDetails { reserved_bytes: 7, strays: vec!["a-0.1-stray".into(), "b-0.2-stray".into()] };
+        let details = DirDetails {
+            reserved_bytes: 7,
+            strays: vec!["a-0.1-stray".into(), "b-0.2-stray".into()],
+            damaged: vec!["c-0 at offsets 5 to 9".into()],
+        };
         let peers = vec![Peer::ZooKeeper, Peer::Broker(0)];
         details.write(&mut result);
         write_unreachable(&mut response, &peers);

@@ -18,6 +18,8 @@ use crate::segment_file::SegmentFile;
 /// Each test costs a system call. A sample is enough, because the kernel evicts long-unused data in larger
 /// pieces than this.
 const SAMPLE_INTERVAL_BYTES: u64 = 512 * 1024;
+/// The smallest size of a page.
+const PAGE_BYTES: u64 = 4096;
 /// The size of each read with which [`ColdPart::load`] loads records.
 const CHUNK_BYTES: usize = 256 * 1024;
 
@@ -89,7 +91,9 @@ fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
     if bytes.is_empty() {
         return true;
     }
-    let mut samples = (bytes.start..bytes.end).step_by(SAMPLE_INTERVAL_BYTES as usize).chain([bytes.end - 1]);
+
+    let last = Some(bytes.end - 1).filter(|last| last / PAGE_BYTES > bytes.start / PAGE_BYTES);
+    let mut samples = (bytes.start..bytes.end).step_by(SAMPLE_INTERVAL_BYTES as usize).chain(last);
     samples.all(|at| platform::is_cached(file.as_fd(), at))
 }
 

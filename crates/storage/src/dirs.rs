@@ -13,6 +13,7 @@
 //! | the directory and its parents | when they are created | |
 //! | `bootstrap.checkpoint`, then `meta.properties` | when they are written | without the latter, the directory is not formatted |
 //! | a directory's id in ZooKeeper mode, a deleted replica's delay | when they are written | the broker checks for lost replicas, or uses its default delay |
+//! | the state of the log check | at each write | a new pass begins |
 //! | offset checkpoints | at each write | rebuilt from the logs |
 //! | `.kafka_cleanshutdown` | after all logs; its removal before the first write | without it, the logs are recovered |
 //! | `partition.metadata` | before the first record | written again |
@@ -20,6 +21,7 @@
 //! | metadata log: indexes and leader epochs | not needed | rebuilt from the batches |
 //! | metadata log: synced end | when it is created or lowered | written again |
 
+mod check_state;
 mod clean_shutdown;
 mod delete_delay;
 mod lock;
@@ -42,6 +44,7 @@ use crate::error::StorageError;
 use crate::names::{PartitionDir, TopicPartition, marked_dir_name};
 use crate::platform;
 
+pub use check_state::CheckState;
 pub use clean_shutdown::CleanShutdown;
 pub use delete_delay::{read_delete_delay, write_delete_delay};
 pub use meta_properties::{MetaProperties, MetaPropertiesError};

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use protocol::ErrorCode;
@@ -92,7 +93,10 @@ pub enum ReadError {
         /// The offset that the next record gets.
         log_end_offset: i64,
     },
-    /// The bytes at this offset are not a valid batch (CORRUPT_MESSAGE).
+    /// The stored bytes of these offsets have changed (CORRUPT_MESSAGE).
+    #[error("the records at offsets {} to {} are damaged", .0.start, .0.end - 1)]
+    Damaged(Range<i64>),
+    /// A segment cannot be interpreted, because it is damaged or has invalid records (CORRUPT_MESSAGE).
     #[error("segment {base_offset} is corrupt at position {position}")]
     Corrupt {
         /// The base offset of the segment.
@@ -108,7 +112,7 @@ impl ReadError {
         match self {
             ReadError::Io(_) => ErrorCode::KAFKA_STORAGE_ERROR,
             ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-            ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
+            ReadError::Damaged(_) | ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
         }
     }
 }

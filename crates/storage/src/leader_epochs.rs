@@ -58,8 +58,8 @@ pub struct LeaderEpochs {
 
 impl LeaderEpochs {
     /// The epochs of a log that has none yet.
-    pub fn new() -> Self {
-        LeaderEpochs::default()
+    pub const fn new() -> Self {
+        LeaderEpochs { entries: Vec::new() }
     }
 
     /// Parses the content of the file. If two entries conflict, the later one wins.

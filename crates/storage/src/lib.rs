@@ -36,7 +36,7 @@ pub use config::LogConfig;
 pub use error::{ReadError, StorageError, is_memory_shortage, is_shortage};
 pub use log::{
     AppendArgs, AppendError, AppendInfo, ExpiredSegments, FlushJob, Log, LogSlice, OpenArgs, OpenError,
-    PendingDeletion, RecoveryReport,
+    PendingDeletion, RecoveryReport, SegmentCheck,
 };
 pub use names::TopicPartition;
 pub use open_files::limit_open_files;

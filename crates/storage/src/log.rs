@@ -32,8 +32,8 @@
 //!
 //! - The base offsets of the segments increase.
 //! - log start offset <= high watermark <= log end offset.
-//! - A read returns only batches that were appended or recovered since the log was opened, or whose headers
-//!   `Segment::plausible_end` has checked. The CRCs of such older batches are left to the reader to verify.
+//! - A read returns only batches that it has verified ([`crate::scan`]), or that were just written and have not
+//!   left the page cache ([`recent`]).
 //! - After a failed write, the file is truncated to its last valid batch, at the latest before the next
 //!   append.
 //! - If a flush fails to sync, the log rejects appends until it is reopened, because the kernel may have
@@ -43,6 +43,7 @@ mod aborted;
 mod ages;
 mod api;
 mod append;
+mod check;
 mod clean;
 mod epoch_scan;
 mod epochs;
@@ -58,6 +59,7 @@ mod overlaps;
 mod producers;
 mod quarantine;
 mod read;
+mod recent;
 mod recovery;
 mod replaced;
 mod retention;
@@ -73,6 +75,7 @@ pub use api::{
     AppendArgs, AppendInfo, LogSlice, OffsetPosition, OpenArgs, PendingDeletion, Quarantined, RecoveryReport,
     TimestampOffset,
 };
+pub use check::{Progress, SegmentCheck};
 pub use clean::clean;
 #[cfg(test)]
 pub(crate) use clean::rename_all;
@@ -137,6 +140,7 @@ pub struct Log {
     skipped_from: i64,
     /// Time of the last append, or of the opening of the log.
     appended_ms: i64,
+    recent: recent::Recent,
     /// The base offset of the cleaned segment that compaction is currently swapping into the log. -1 if there
     /// is none.
     swapping: i64,

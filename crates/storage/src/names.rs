@@ -115,6 +115,10 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
 /// name therefore ends in `.deleted`, which makes them remove the file when they open the log.
 pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
+/// A file that an operator creates in a replica's directory. The next startup then validates the whole log, and
+/// removes its damaged batches.
+pub const SKIP_DAMAGE_FILE: &str = "skip-damage";
+
 /// Parses a file name of the form `<offset>.missing`, and returns the offset. Older releases (data formats 2
 /// and 3) created such a file to record that the records from this offset on were lost.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {

@@ -3,6 +3,7 @@
 //! A scan reads with `pread` through a single buffer, which never grows beyond the size of the file. A large
 //! batch passes through it in pieces, unless the caller needs its bytes.
 
+mod intact;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -14,10 +15,11 @@ use std::io;
 use protocol::batch::{self, BatchHeader, Checksum, RawBatch};
 use protocol::memory::{self, Claim, SMALL_BYTES};
 
-pub(crate) use self::search::{Bounds, Search};
+pub(crate) use self::intact::{Expected, verify};
+pub(crate) use self::search::{Bounds, Search, good_at};
 pub use self::unknown::is_unknown_format;
 pub(crate) use self::unknown::{Unknown, is_unknown_magic};
-pub(crate) use self::walk::{Plausible, Walk, WalkEnds};
+pub(crate) use self::walk::{Plausible, Walk};
 use crate::names::MAX_END_OFFSET;
 use crate::segment_file::SegmentFile;
 
@@ -46,6 +48,8 @@ pub(crate) enum Depth {
     /// Only the header. For a compressed wrapper message of format 0 or 1 ([`BatchHeader::is_wrapper`]), the
     /// header does not give the real base offset.
     Header,
+    /// Like [`Depth::Header`], and the CRC is verified. The records are not interpreted.
+    Checksum,
     /// All bytes. The CRC is verified, and the header has the real base offset even for a wrapper message. If
     /// a batch is intact but this version cannot read it, the step fails with an error (see
     /// [`is_unknown_format`]).
@@ -145,12 +149,26 @@ impl<'a> BatchScan<'a> {
             return Ok(Step::Bad(CUT_OFF));
         }
 
-        let step = if self.depth == Depth::Header { Step::Batch(header) } else { self.check(header, left)? };
+        let step = match self.depth {
+            Depth::Header => Step::Batch(header),
+            Depth::Checksum => self.check_crc(header)?,
+            Depth::Checked | Depth::Loaded => self.check(header, left)?,
+        };
         if matches!(step, Step::Batch(_)) {
             self.last_size = size;
             self.next = self.position + size as u64;
         }
         Ok(step)
+    }
+
+    fn check_crc(&mut self, header: BatchHeader) -> io::Result<Step> {
+        let size = header.size();
+        let is_valid = if size > BATCH_CHUNK {
+            self.has_valid_crc(&header)?
+        } else {
+            self.fill(size)? && batch::verify_crc(&self.buffered()[..size]).is_ok()
+        };
+        Ok(if is_valid { Step::Batch(header) } else { Step::Bad(WRONG_CHECKSUM) })
     }
 
     /// Verifies the CRC of the batch at the current position, and makes sure that this version understands it.
@@ -215,7 +233,7 @@ impl<'a> BatchScan<'a> {
         // If the bytes look like a batch of a newer message format, return an error, so that they are not
         // removed as damage. The exception is a format 2 batch that merely has one flipped bit in its magic
         // byte.
-        if self.depth != Depth::Header
+        if matches!(self.depth, Depth::Checked | Depth::Loaded)
             && let Some(unknown) = Unknown::magic(bytes, self.file.base_offset(), left)
             && !unknown::with_unflipped_magic(bytes)
                 .map_or(Ok(false), |header| self.has_valid_crc(&header))?
@@ -256,7 +274,9 @@ impl<'a> BatchScan<'a> {
 
     fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
-            Depth::Checked | Depth::Loaded => BATCH_CHUNK,
+            // A batch that is larger than a chunk is read in pieces, and the next batch is probably as large.
+            Depth::Checksum if self.last_size > BATCH_CHUNK => len,
+            Depth::Checksum | Depth::Checked | Depth::Loaded => BATCH_CHUNK,
             // The last batch was larger than a chunk, and the next batch probably is too. A whole chunk would
             // then contain only one header, so read just that header.
             Depth::Header if self.last_size > HEADER_CHUNK => len,

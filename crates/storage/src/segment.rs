@@ -10,7 +10,6 @@ mod cleaned;
 mod cold;
 mod lookup;
 mod tail;
-mod trust;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,9 +28,8 @@ use crate::names::{FileKind, FilePath};
 use crate::segment_file::SegmentFile;
 use cold::Warm;
 use tail::Tail;
-use trust::Walked;
 
-pub(crate) use lookup::Found;
+pub(crate) use lookup::{Found, Scrutiny};
 
 /// One segment of a log. Reads take `&self` and may run concurrently. Writes take `&mut self`.
 #[derive(Debug)]
@@ -49,12 +47,6 @@ pub(crate) struct Segment {
     torn: bool,
     /// Disk space beyond the end of the file may be reserved for it (`preallocate`).
     reserved: bool,
-    /// The batches from this file position on need no check before they are served, because they were written
-    /// or validated after the log was opened.
-    trusted_from: u64,
-    /// The byte range whose batch headers were most recently checked for corruption. It lies below
-    /// `trusted_from`.
-    walked: Mutex<Walked>,
     lazy: Mutex<Lazy>,
     tail: Tail,
 }
@@ -162,8 +154,6 @@ impl Segment {
             interval: config.index_interval_bytes,
             torn: false,
             reserved: config.preallocate,
-            trusted_from: size,
-            walked: Mutex::default(),
             lazy: Mutex::default(),
             tail: Tail::default(),
         }
@@ -399,7 +389,7 @@ impl Segment {
     /// Removes the batch that contains `offset`, and all later ones. Returns the new log end offset, which is
     /// below `offset` if that was in the middle of a batch.
     pub(crate) fn truncate_to(&mut self, offset: i64) -> Result<i64, StorageError> {
-        if let Err(ReadError::Corrupt { .. }) = self.find(offset, i64::MAX) {
+        if let Err(ReadError::Damaged(_)) = self.find(offset, i64::MAX, Scrutiny::Headers) {
             return self.truncate_before_damage(offset);
         }
 
@@ -437,8 +427,6 @@ impl Segment {
         file.set_len(position).map_err(StorageError::of("truncate", &path))?;
 
         self.size = position;
-        self.trusted_from = self.trusted_from.min(position);
-        *self.walked.get_mut() = Walked::default();
         self.torn = false;
         self.tail.clear();
 

@@ -4,6 +4,7 @@
 
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -21,13 +22,27 @@ use crate::platform;
 #[derive(Debug)]
 pub struct SegmentFile {
     base_offset: i64,
-    file: Arc<CachedFile>,
+    file: Handle,
 }
+
+#[derive(Debug)]
+enum Handle {
+    Shared(Arc<CachedFile>),
+    /// Reads bypass the page cache, so their buffers and positions must be aligned to [`BLOCK_BYTES`].
+    Uncached(File),
+}
+
+const BLOCK_BYTES: usize = 4096;
 
 impl SegmentFile {
     /// Opens a file for reading and writing. Creates it if `create` is set.
     pub(crate) fn open(path: impl Into<FilePath>, base_offset: i64, create: bool) -> io::Result<Self> {
-        Ok(SegmentFile { base_offset, file: OPEN_FILES.open(path.into(), create)? })
+        Ok(SegmentFile { base_offset, file: Handle::Shared(OPEN_FILES.open(path.into(), create)?) })
+    }
+
+    /// Opens a file for reads that go to the disk.
+    pub(crate) fn open_uncached(path: &Path, base_offset: i64) -> io::Result<Self> {
+        Ok(SegmentFile { base_offset, file: Handle::Uncached(platform::open_uncached(path)?) })
     }
 
     /// The first offset that the segment may hold: the number in its name.
@@ -37,7 +52,10 @@ impl SegmentFile {
 
     /// Calls `f` with the open file, for example to pass it to `sendfile`.
     pub fn with_file<T>(&self, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
-        self.file.with(f)
+        match &self.file {
+            Handle::Shared(file) => file.with(f),
+            Handle::Uncached(file) => f(file),
+        }
     }
 
     pub(crate) fn can_be_opened(&self) -> bool {
@@ -61,6 +79,10 @@ impl SegmentFile {
 
     /// Reads at `position`. Returns fewer bytes than the buffer holds only at the end of the file.
     pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        if let Handle::Uncached(file) = &self.file {
+            return read_aligned(file, buffer, position);
+        }
+
         let mut done = 0;
         while done < buffer.len() {
             let at = position + done as u64;
@@ -101,4 +123,18 @@ impl SegmentFile {
     pub(crate) fn reserve(&self, bytes: u64) -> io::Result<()> {
         self.with_file(|file| platform::reserve(file, bytes))
     }
+}
+
+#[cold]
+fn read_aligned(file: &File, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+    let skipped = position as usize % BLOCK_BYTES;
+    let len = (skipped + buffer.len()).next_multiple_of(BLOCK_BYTES);
+    let mut memory = vec![0; len + BLOCK_BYTES];
+    let start = memory.as_ptr().addr().wrapping_neg() % BLOCK_BYTES;
+    let blocks = &mut memory[start..start + len];
+
+    let filled = retry_on_intr(|| pread(file, &mut *blocks, position - skipped as u64))?;
+    let found = blocks.get(skipped..filled.min(skipped + buffer.len())).unwrap_or_default();
+    buffer[..found.len()].copy_from_slice(found);
+    Ok(found.len())
 }

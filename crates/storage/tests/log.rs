@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "log/checks.rs"]
+mod checks;
 #[path = "log/damage.rs"]
 mod damage;
 #[path = "log/directories.rs"]

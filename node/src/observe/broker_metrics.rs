@@ -358,6 +358,12 @@ fn write_dirs(text: &mut Text, snapshot: &Snapshot) {
         family.sample(&[("logDirectory", &dir.path)], u8::from(dir.is_offline));
     }
 
+    text.gauge(
+        "minikafka_damaged_replicas",
+        "Replicas with damaged records that are not repaired.",
+        snapshot.partitions.iter().filter(|partition| partition.is_damaged).count(),
+    );
+
     let mut family = text.family(
         "minikafka_log_dir_below_reserve",
         Kind::Gauge,
@@ -388,7 +394,7 @@ fn write_cleaner(text: &mut Text, cleaning: &CleaningCounts) {
     );
     text.gauge(
         "kafka_log_logcleanermanager_uncleanable_partitions_count",
-        "Partitions with damaged files, which are not compacted before a restart.",
+        "Partitions with invalid records, which are not compacted before a restart.",
         cleaning.uncleanable,
     );
 }
@@ -498,6 +504,7 @@ mod tests {
             partition: i32::try_from(n).unwrap(),
             is_leader: n.is_multiple_of(2),
             is_offline: false,
+            is_damaged: false,
             in_sync: 1,
             replicas: 2,
             min_in_sync: 1,

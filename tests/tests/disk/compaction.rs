@@ -156,6 +156,25 @@ fn a_replica_with_a_corrupt_tombstone_does_not_keep_the_deleted_value() {
     write_until(&cluster, &[2], 2, &[]);
 }
 
+fn a_replica_from_a_backup_does_not_keep_a_deleted_value(mode: Mode) {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &EAGER);
+    cluster.create_assigned(1, "t", &[&[1, 2]]);
+    put(&cluster, "t", "deleted", Some("value"));
+    cluster.node_mut(2).stop();
+    let (data, backup) = (cluster.node(2).data(), cluster.node(2).data().with_file_name("backup"));
+    assert!(std::process::Command::new("cp").arg("-R").args([&data, &backup]).status().unwrap().success());
+
+    cluster.node_mut(2).start();
+    assert_eq!(put(&cluster, "t", "deleted", None), 1);
+    write_until(&cluster, &[1], 2, &[]);
+    cluster.node_mut(2).stop();
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&backup, &data).unwrap();
+
+    cluster.node_mut(2).start();
+    write_until(&cluster, &[2], 2, &[]);
+}
+
 fn a_restarted_replica_of_a_compacted_topic_fetches_only_the_records_it_missed(mode: Mode) {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &EAGER);
     cluster.node_mut(2).set("log.cleaner.enable", Some("false"));
@@ -175,6 +194,7 @@ fn a_restarted_replica_of_a_compacted_topic_fetches_only_the_records_it_missed(m
 
 in_both_modes!(
     markers_and_tombstones_are_kept_while_a_replica_is_offline,
+    a_replica_from_a_backup_does_not_keep_a_deleted_value,
     a_restarted_replica_of_a_compacted_topic_fetches_only_the_records_it_missed
 );
 

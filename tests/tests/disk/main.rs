@@ -1,6 +1,7 @@
 //! Nodes whose disks fail, hang or were written by another program, and nodes that are killed.
 
 mod compaction;
+mod damage;
 mod failed;
 mod faults;
 mod formats;

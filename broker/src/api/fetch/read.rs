@@ -58,6 +58,8 @@ pub(crate) struct ReadResult {
     pub(crate) is_throttled: bool,
     /// The replica from which the consumer should read instead.
     pub(crate) preferred: Option<i32>,
+    /// [`PartitionState::tombstones_from`], for a follower that catches up with a compacted log.
+    pub(crate) tombstones_from: Option<i64>,
     /// The aborted transactions in the range. Set only for read_committed.
     pub(crate) aborted: Option<Vec<AbortedTxn>>,
     /// The location of the records in a segment file.
@@ -120,6 +122,7 @@ impl ReadResult {
             to_follower: false,
             is_throttled: false,
             preferred: None,
+            tombstones_from: None,
             aborted: None,
             slice: None,
             owner: None,
@@ -344,18 +347,21 @@ fn read_one(
     }
 
     // Locate the records, unless that would block this thread on the disk.
-    let read_failed = |error| ctx.replicas.read_failed(partition, &error);
-    let cold = match options.pass {
-        ReadPass::Blocking => None,
-        _ => state.log.cold_part(request.fetch_offset, options.max_bytes).map_err(read_failed)?,
+    let read_failed = |state: &mut PartitionState, error| {
+        partition.report_damage(state, &error).unwrap_or_else(|| ctx.replicas.read_failed(partition, &error))
     };
+    let cold = match options.pass {
+        ReadPass::Blocking => Ok(None),
+        _ => state.log.cold_part(request.fetch_offset, options.max_bytes),
+    };
+    let cold = cold.map_err(|error| read_failed(&mut state, error))?;
 
     let slice = match cold {
         Some(_) => None,
         None => {
             let (offset, bound) = (request.fetch_offset, limits.bound);
-            let slice = partition.read(&state, offset, options.max_bytes, bound, options.min_one_batch);
-            Some(slice.map_err(read_failed)?)
+            let slice = partition.read(&mut state, offset, options.max_bytes, bound, options.min_one_batch);
+            Some(slice.map_err(|error| read_failed(&mut state, error))?)
         }
     };
 
@@ -383,7 +389,7 @@ fn read_one(
     if limits.bound == ReadBound::LastStableOffset {
         let upper = if slice.len == 0 { request.fetch_offset } else { slice.upper_offset };
         let aborted = state.log.aborted_transactions(request.fetch_offset, upper);
-        result.aborted = Some(aborted.map_err(|e| ctx.replicas.read_failed(partition, &e))?);
+        result.aborted = Some(aborted.map_err(|error| read_failed(&mut state, error))?);
     }
 
     // Withhold the records from a follower in two cases. A throttled follower outside the ISR gets none while
@@ -396,6 +402,10 @@ fn read_one(
         if would_discard || must_wait {
             return Ok(result);
         }
+
+        let is_catching_up = request.fetch_offset < result.high_watermark;
+        result.tombstones_from =
+            (state.settings.log.cleanup_compact && is_catching_up).then_some(state.tombstones_from);
     }
 
     result.behind = is_behind(&state, request, limits, &slice, result.log_start);

@@ -13,6 +13,7 @@ use storage::SegmentFile;
 use crate::api::fetch::read::{Owner, ReadResult};
 use crate::dev_hooks::results::report_partition;
 use crate::fetch_session::NO_SESSION;
+use crate::replica::rules::TOMBSTONES_FROM_TAG;
 use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoints};
 
 /// The first version with compact fields and tagged fields.
@@ -126,12 +127,16 @@ fn encode_partition(
         return;
     }
 
-    // The tagged fields: the diverging epoch and the current leader.
+    // The tagged fields: the diverging epoch, the current leader, and minikafka's own.
     let leader = leader_hint(leaders, version, result);
     if let Some(leader) = leader {
         hinted_leaders.push(leader.id);
     }
-    w.tags(u32::from(result.diverging.is_some()) + u32::from(leader.is_some()));
+    w.tags(
+        u32::from(result.diverging.is_some())
+            + u32::from(leader.is_some())
+            + u32::from(result.tombstones_from.is_some()),
+    );
     if let Some((epoch, end_offset)) = result.diverging {
         w.tag(0, |w| {
             w.i32(epoch);
@@ -145,6 +150,9 @@ fn encode_partition(
             w.i32(leader.epoch);
             w.no_tags();
         });
+    }
+    if let Some(offset) = result.tombstones_from {
+        w.tag(TOMBSTONES_FROM_TAG, |w| w.i64(offset));
     }
 }
 

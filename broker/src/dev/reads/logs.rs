@@ -76,10 +76,10 @@ impl LedLog {
     /// read. This may block on the disk.
     pub fn read(&self, offset: i64, max_bytes: usize) -> Option<LogPiece> {
         let partition = self.partition.upgrade()?;
-        let state = partition.lock_unless_stalled()?;
+        let mut state = partition.lock_unless_stalled()?;
         let log_start = state.log.log_start_offset();
         let offset = offset.max(log_start);
-        let slice = partition.read(&state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
+        let slice = partition.read(&mut state, offset, max_bytes, ReadBound::HighWatermark, true).ok()?;
 
         // Collect the aborted and open transactions under the same lock, so that they are consistent with the
         // slice. If no transaction is open, there is no need to list the producers.

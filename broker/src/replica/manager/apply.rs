@@ -13,9 +13,10 @@ use storage::{TopicPartition, is_shortage};
 
 use super::replaceable::is_awaited;
 use super::settings::SettingsOfTopics;
-use super::{ApplyAttempt, DirAssignment, LeadershipChange, ReplicaError, ReplicaManager};
+use super::{ApplyAttempt, LeadershipChange, ReplicaError, ReplicaManager};
 use crate::config::TopicSettings;
 use crate::replica::followed_leader::FollowRequest;
+use crate::replica::partition::DirAssignment;
 use crate::replica::partition::{FoundLog, Partition};
 use crate::replica::rules::{Applied, Input};
 
@@ -163,7 +164,7 @@ impl ReplicaManager {
         // If this follower has lost records but could still be elected, report it as lost, so that the
         // controller stops considering it.
         if partition.is_electable_despite_loss(&local.state) {
-            self.report_lost(&partition);
+            partition.report_lost();
         }
 
         // A recovering leader does not serve yet, so its coordinator must not load its state.
@@ -208,26 +209,13 @@ impl ReplicaManager {
 
         let assignment = DirAssignment { topic_id: local.topic_id, partition: local.partition, dir };
         // The receiver is dropped only at shutdown, and the next startup reports the directory.
-        let _ = self.task_senders.assignments.send(assignment);
+        let _ = self.task_senders.of_replicas.assignments.send(assignment);
     }
 
     /// Whether the replica is offline although its own directory is online. This happens if the replica was
     /// moving to another directory, which hung or failed while the move held the replica's lock.
     fn is_locked_out(&self, partition: &Partition) -> bool {
         partition.is_offline() && !self.dirs[partition.log_dir()].is_offline()
-    }
-
-    /// Reports to the controller that a replica is missing records, by assigning it to the special directory
-    /// `LOST`. The controller then moves the leadership away and removes the replica from the ISR. When this
-    /// broker applies that change, it reports the real directory again.
-    pub(crate) fn report_lost(&self, partition: &Partition) {
-        let assignment = DirAssignment {
-            topic_id: partition.topic_id,
-            partition: partition.name.partition,
-            dir: directory::LOST,
-        };
-        // The receiver is dropped only at shutdown.
-        let _ = self.task_senders.assignments.send(assignment);
     }
 
     /// Creates a replica from the log that was found on disk, or with a new log.

@@ -145,7 +145,7 @@ impl ReplicaManager {
                 // This replica is in a healthy directory, but was being moved to the failed directory. The
                 // thread that is hung there holds the replica's lock, so the replica is unusable. Report it
                 // to the controller as lost, so that another replica is elected.
-                self.report_lost(partition);
+                partition.report_lost();
             }
         }
 
@@ -202,12 +202,7 @@ impl ReplicaManager {
     pub(crate) fn read_failed(&self, partition: &Partition, error: &ReadError) -> ErrorCode {
         match error {
             ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-            ReadError::Corrupt { base_offset, .. } => {
-                if partition.is_new_damage(*base_offset) {
-                    tracing::error!("{}: {error}; the damaged records are not served", partition.name);
-                }
-                ErrorCode::CORRUPT_MESSAGE
-            }
+            ReadError::Damaged(_) | ReadError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
             ReadError::Io(error) => {
                 // If a segment is missing but its partition directory exists, the disk works and the file has
                 // been deleted by hand. So the log directory stays online.

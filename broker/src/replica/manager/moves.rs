@@ -33,7 +33,8 @@ use crate::clock;
 use crate::replica::dir_state::NameClash;
 use crate::replica::followed_leader::divergence_offset;
 use crate::replica::manager::load::{ClosedLog, topic_id_of};
-use crate::replica::manager::{DirAssignment, ReplicaManager, random_uuid};
+use crate::replica::manager::{ReplicaManager, random_uuid};
+use crate::replica::partition::DirAssignment;
 use crate::replica::partition::{Partition, PartitionState, ReadBound, append_copied};
 use crate::replica::stall_detector::StallDetector;
 
@@ -242,7 +243,7 @@ impl FutureLog {
                 return Ok(Progress::CaughtUp);
             }
             let offset = self.log.log_end_offset();
-            (partition.read(&state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?, state.truncations)
+            (partition.read(&mut state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?, state.truncations)
         };
 
         // Read the records without the partition's lock. If the log was truncated during the read, they may
@@ -433,7 +434,7 @@ impl ReplicaManager {
         let assignment =
             DirAssignment { topic_id: partition.topic_id, partition: partition.name.partition, dir };
         // The receiver is dropped only at shutdown, and the next startup reports the directory.
-        let _ = self.task_senders.assignments.send(assignment);
+        let _ = self.task_senders.of_replicas.assignments.send(assignment);
     }
 
     pub(super) fn forget_move(&self, ended: &Move) {
@@ -488,7 +489,7 @@ impl ReplicaManager {
         partition.write_elsewhere(&mut state, to, |state| future.reconcile(partition, state))?;
         while future.log.log_end_offset() < state.log.log_end_offset() {
             let offset = future.log.log_end_offset();
-            let slice = partition.read(&state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?;
+            let slice = partition.read(&mut state, offset, PIECE_BYTES, ReadBound::LogEnd, true)?;
             let path = || PathBuf::from(partition.name.to_string());
             let records = slice.read().map_err(|e| ReadError::Io(StorageError::of("read", path())(e)))?;
             let append = |_: &mut PartitionState| append_copied(&mut future.log, &records, clock::now_ms());
@@ -589,7 +590,7 @@ impl ReplicaManager {
         if let Err(error) = reopen() {
             // The next startup may choose the renamed copy, so the old log must not get any more records.
             partition.set_offline();
-            self.report_lost(partition);
+            partition.report_lost();
             return Err(error);
         }
 

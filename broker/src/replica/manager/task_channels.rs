@@ -4,12 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::sync::{mpsc, oneshot};
-use uuid::Uuid;
 
 use super::ReplicaManager;
 use super::moves::Move;
 use crate::replica::followed_leader::FollowRequest;
-use crate::replica::partition::{FlushRequest, IsrProposal, Partition, ReplicaSenders};
+use crate::replica::partition::{DirAssignment, FlushRequest, IsrProposal, Partition, ReplicaSenders};
 
 /// The maximum number of flush requests that are queued for the background task. Further requests are
 /// dropped, which is safe because a later flush of the same log covers their data.
@@ -23,18 +22,10 @@ pub(crate) enum Removal {
     AllNow(oneshot::Sender<()>),
 }
 
-/// The log directory of a replica, for a report to the controller.
-pub(crate) struct DirAssignment {
-    pub(crate) topic_id: Uuid,
-    pub(crate) partition: i32,
-    pub(crate) dir: Uuid,
-}
-
 /// The channels from the manager to the background tasks.
 pub(crate) struct TaskSenders {
     /// The files and partition directories to remove, each with the delay before its removal.
     pub(crate) removed: mpsc::UnboundedSender<Removal>,
-    pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
     pub(crate) of_replicas: Arc<ReplicaSenders>,
     /// Newly elected leaders that must compare their logs with their followers' before they serve clients.
     pub(crate) recoveries: mpsc::UnboundedSender<Arc<Partition>>,
@@ -79,8 +70,7 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
     (
         TaskSenders {
             removed,
-            assignments,
-            of_replicas: Arc::new(ReplicaSenders { flushes, syncs, isr_proposals }),
+            of_replicas: Arc::new(ReplicaSenders { flushes, syncs, isr_proposals, assignments }),
             recoveries,
             follow_requests,
             moves,

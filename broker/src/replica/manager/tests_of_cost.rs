@@ -273,5 +273,5 @@ fn unopened_log_becomes_a_stray_if_its_topic_is_gone_from_the_first_metadata() {
 /// With 100,000 partitions, each byte here costs a tenth of a megabyte.
 #[test]
 fn partition_struct_stays_within_its_size_budget() {
-    assert!(size_of::<Partition>() <= 1096, "{} bytes", size_of::<Partition>());
+    assert!(size_of::<Partition>() <= 1160, "{} bytes", size_of::<Partition>());
 }

@@ -22,7 +22,7 @@ use std::sync::{Arc, Weak};
 use storage::StorageError;
 use tokio::sync::mpsc;
 
-use super::{FlushRequest, IsrProposal, Partition, PartitionState, ReplicaSet};
+use super::{DirAssignment, FlushRequest, IsrProposal, Partition, PartitionState, ReplicaSet};
 use crate::replica::rules::Role;
 
 /// A replica with a large active segment takes longer to become idle: it must stay unused for one extra
@@ -47,6 +47,7 @@ pub(crate) struct ReplicaSenders {
     pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
     /// ISR changes to send to the controller. A leader has at most one pending for each partition.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
+    pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
 }
 
 /// The handles with which a replica adds itself to the active set and to the queues of background tasks.

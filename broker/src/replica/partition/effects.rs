@@ -3,13 +3,22 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use metadata::directory;
 use net::monotonic_ms;
 use protocol::ErrorCode;
 use storage::{Log, StorageError, is_shortage};
+use uuid::Uuid;
 
 use super::{Partition, PartitionState};
 use crate::config::TopicSettings;
 use crate::replica::rules::{ClusterView, Contact, Effects, Input, IsrChange, LogView, Notice};
+
+/// The log directory of a replica, for a report to the controller.
+pub(crate) struct DirAssignment {
+    pub(crate) topic_id: Uuid,
+    pub(crate) partition: i32,
+    pub(crate) dir: Uuid,
+}
 
 /// An ISR change to send to the controller.
 pub(crate) struct IsrProposal {
@@ -105,6 +114,9 @@ impl Partition {
         if effects.start_sync {
             self.send(|tasks, partition| drop(tasks.syncs.send(partition)));
         }
+        if effects.report_lost {
+            self.report_lost();
+        }
         if let Some(change) = effects.propose.take() {
             self.send(|tasks, partition| drop(tasks.isr_proposals.send(IsrProposal { partition, change })));
         }
@@ -142,6 +154,15 @@ impl Partition {
         Ok(effects)
     }
 
+    /// Reports to the controller that the replica is missing records, by assigning it to the special directory
+    /// `LOST`. The controller then moves the leadership away and removes the replica from the ISR. When this
+    /// broker applies that change, it reports the real directory again.
+    pub(crate) fn report_lost(&self) {
+        let lost =
+            DirAssignment { topic_id: self.topic_id, partition: self.name.partition, dir: directory::LOST };
+        self.send(|tasks, _| drop(tasks.assignments.send(lost)));
+    }
+
     /// Fails all writes that wait for a commit or a sync. This needs no lock.
     pub(super) fn fail_writes(&self, error: ErrorCode) {
         self.awaiting_commit.fail(error);
@@ -166,6 +187,16 @@ impl Partition {
             Notice::LeadsDespiteLoss => tracing::warn!(
                 "{name}: becoming leader although records may be missing: no live replica has a more complete log"
             ),
+            Notice::Damaged(start, end) => tracing::error!(
+                "{name}: the records at offsets {start} to {} are damaged on this broker's disk, and are not served. \
+                 They are copied again if another replica has them",
+                end - 1
+            ),
+            Notice::NoIntactCopy(offset) => {
+                tracing::error!(
+                    "{name}: the record at offset {offset} is damaged on the leader too, and stays unavailable"
+                );
+            }
             Notice::HandsOverTo(id) => {
                 tracing::warn!("{name}: broker {id} must lead: it has records that are missing here");
             }

@@ -5,8 +5,7 @@
 //! - The log is not modified until a live leader has responded. Until then, the follower fetches from the
 //!   start of the hole instead of its log end, so that the leader does not mistake its log for a complete
 //!   one.
-//! - If the follower is back in the ISR, the repair keeps the records before the hole, because the follower's
-//!   fetches have acknowledged them. It removes them only if the leader has deleted them too.
+//! - The repair keeps the records before the hole, unless the leader has deleted them too.
 //! - A replica that is elected before the repair keeps the records after its hole.
 
 use metadata::directory;
@@ -38,34 +37,18 @@ impl PartitionState {
             return Repair::Wait;
         }
 
-        // See `Replica::track_reassignment`.
-        let is_compacted = self.settings.log.cleanup_compact;
-        if is_compacted && hole <= self.log.log_start_offset() && self.is_being_added {
-            return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
-        }
-
         // Keep the log as it is if the leader is missing the same records, because refetching would not
         // restore them.
         let first_batch = batches(records).flatten().next().and_then(|batch| batch.exact_header().ok());
         let leader_has_from = match first_batch {
-            Some(first) if !is_compacted => first.base_offset,
+            Some(first) if !self.settings.log.cleanup_compact => first.base_offset,
             _ => leader.log_start,
         };
         if self.log.lacks_only_below(leader_has_from) {
             return Repair::Accept;
         }
 
-        // In a compacted log, the hole may have contained a tombstone or a transaction marker for an earlier
-        // record. If the leader's cleaner has removed that tombstone or marker since, the follower would
-        // never receive it, and would keep the earlier record forever. So the follower must refetch the whole
-        // log.
-        //
-        // In two cases the follower keeps the records before the hole anyway, because the leader may rely on
-        // it to have them:
-        // - The hole is at or above the leader's high watermark, where the cleaner has removed nothing.
-        // - The follower has already rejoined the ISR.
-        let may_be_cleaned = is_compacted && hole < leader.high_watermark && !self.has_rejoined;
-        if may_be_cleaned || hole < leader.log_start {
+        if hole < leader.log_start {
             return Repair::Truncate(Truncation::FullyAndStartAt(leader.log_start));
         }
         Repair::Truncate(Truncation::To(hole))
@@ -174,14 +157,11 @@ mod tests {
         partition.lock().choose_repair(1, 3, LeaderOffsets { high_watermark, log_start: 0 }, &[])
     }
 
-    /// It keeps the records before the damage if the damage starts at the high watermark, or if it has
-    /// rejoined the ISR.
     #[test]
-    fn follower_refetches_a_damaged_compacted_log_from_the_start() {
+    fn follower_that_has_rejoined_the_isr_is_complete_after_it_has_truncated_at_its_hole() {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
-        assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::FullyAndStartAt(0)));
-        assert_eq!(repair_at_3(&partition, 3), Repair::Truncate(Truncation::To(3)));
+        assert_eq!(repair_at_3(&partition, 4), Repair::Truncate(Truncation::To(3)));
 
         partition.apply(&registration(&[2, 1], &[2, 1], 2)).unwrap();
         assert_eq!(partition.lock().log.log_end_offset(), 5, "the leader has not responded");

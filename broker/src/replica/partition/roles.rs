@@ -17,8 +17,6 @@ pub(crate) enum RecoveryStep {
     Wait,
     /// The replica has just started leading.
     Lead,
-    /// Report this replica to the controller as lost, so that the controller elects the chosen successor.
-    Leave,
 }
 
 impl Partition {
@@ -49,7 +47,6 @@ impl Partition {
 
         let effects = self.change_role(&mut state, Input::RecoveryCheck)?;
         Ok(match state.role {
-            Role::Recovering(_) if effects.report_lost => RecoveryStep::Leave,
             Role::Recovering(_) => RecoveryStep::Wait,
             _ if effects.applied == Applied::Leads => RecoveryStep::Lead,
             _ => RecoveryStep::Over,

@@ -88,7 +88,10 @@ impl Replica {
     pub(super) fn is_in_doubt(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {
         let is_unsure =
             |contact: Contact| contact.is_leaving || now_ms < contact.sure_from_ms || contact.is_lost(now_ms);
-        self.has_successor() && (is_unsure(cluster.contact()) || self.is_proposal_overdue(cluster, now_ms))
+        self.has_successor()
+            && (is_unsure(cluster.contact())
+                || self.is_proposal_overdue(cluster, now_ms)
+                || self.is_stepping_aside())
     }
 
     fn is_proposal_overdue(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {

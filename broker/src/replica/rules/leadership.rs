@@ -147,6 +147,9 @@ impl Leadership {
         // The follower is fetching this partition explicitly again, so its session has stopped skipping it.
         self.idle.retain(|(id, _)| *id != fetch.id);
 
+        // A follower that fetches records again has lost them, so the high watermark must not wait for it.
+        let earlier_ms = if fetch.offset < follower.log_end_offset { 0 } else { follower.last_caught_up_ms };
+
         // Under constant load a follower may never reach the current log end. If it has reached the log end
         // as of its previous fetch, it was caught up at that time.
         let caught_up_ms = if fetch.offset >= leader_end {
@@ -154,13 +157,13 @@ impl Leadership {
         } else if fetch.offset >= follower.leader_end_at_fetch {
             follower.fetched_at_ms
         } else {
-            follower.last_caught_up_ms
+            earlier_ms
         };
 
         *follower = Follower {
             log_end_offset: fetch.offset,
             log_start_offset: fetch.log_start_offset,
-            last_caught_up_ms: follower.last_caught_up_ms.max(caught_up_ms),
+            last_caught_up_ms: earlier_ms.max(caught_up_ms),
             leader_end_at_fetch: leader_end,
             fetched_at_ms: now_ms,
             broker_epoch: fetch.broker_epoch,

@@ -24,7 +24,7 @@ use crate::replica::recovery::{
 
 /// How long a recovering leader waits for the controller to act before it repeats a request. The request is
 /// either an ISR proposal or the report that this replica is lost.
-const PROPOSE_AGAIN_MS: i64 = 3_000;
+pub(super) const PROPOSE_AGAIN_MS: i64 = 3_000;
 
 /// The state of a leader during its recovery.
 #[derive(Debug)]

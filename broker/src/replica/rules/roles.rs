@@ -4,7 +4,7 @@
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
 use protocol::ErrorCode;
 
-use super::{Brokers, Leadership, LogView, Recovery, Replica, Role, Step};
+use super::{Brokers, Leadership, Recovery, Replica, Role, Step};
 use crate::replica::loss::Loss;
 
 /// Which of a partition's two epochs a metadata update has changed. If it has changed both the leader epoch
@@ -70,7 +70,7 @@ impl Replica {
         self.may_be_elected = registration.may_elect(self.me);
         self.has_eligible_replicas = !registration.elr.is_empty();
         self.sync.syncs_epochs = self.replicas.len() > 1 && !step.cluster.has_elr();
-        self.track_reassignment(registration, &step.log);
+        self.track_reassignment(registration);
 
         // Once a follower has rejoined the ISR, it has refetched any records that it lost at the end of its
         // log.
@@ -191,16 +191,10 @@ impl Replica {
     }
 
     /// Records whether a reassignment is adding this replica, and is still copying to it.
-    ///
-    /// A leader keeps tombstones and transaction markers only for its assigned replicas. If a compacted log has
-    /// records when this broker learns that it is being added, it may be from before the replica was moved
-    /// away, and may have missed some for good. So all of it counts as a hole.
-    fn track_reassignment(&mut self, registration: &PartitionRegistration, log: &LogView<'_>) {
+    fn track_reassignment(&mut self, registration: &PartitionRegistration) {
+        // A leader keeps tombstones only for its assigned replicas, so an earlier copy cannot go on.
         let is_being_added = registration.adding_replicas.contains(&self.me);
-        let is_news = is_being_added && !self.is_being_added;
-        if is_news && !self.may_be_elected && log.settings.log.cleanup_compact && log.start < log.end {
-            self.loss = Loss::Hole(log.start);
-        }
+        self.is_new_copy &= self.is_being_added || !is_being_added;
         self.is_being_added = is_being_added;
 
         let is_reassigned =

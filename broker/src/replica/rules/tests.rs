@@ -3,6 +3,7 @@
 
 use ::scripts::Args;
 use metadata::partition::LeaderRecoveryState;
+use protocol::batch::BatchBuilder;
 
 use super::*;
 use crate::replica::partition::tests::settings_source;
@@ -214,9 +215,33 @@ impl World {
 
     fn copy(&mut self, args: &Args<'_>) -> Vec<String> {
         self.epoch_start = if args.plain.contains(&"new-epoch") { self.end } else { self.epoch_start };
+        let was_empty = self.end == 0;
         self.end = args.number("end", self.end);
         let expiring_end = args.plain.contains(&"expiring").then_some(self.end);
-        self.step(Input::Copied { leader_high_watermark: args.number("high-watermark", 0), expiring_end })
+        self.step(Input::Copied {
+            leader_high_watermark: args.number("high-watermark", 0),
+            expiring_end,
+            was_empty,
+        })
+    }
+
+    /// A reader finds a damaged batch of one record.
+    fn damage(&mut self, args: &Args<'_>) -> Vec<String> {
+        let offsets = args.number("offset", 0)..args.number("offset", 0) + 1;
+        let mut lines = self.step(Input::Damaged(offsets.clone()));
+        lines.push(format!("reader gets {}", self.replica.error_for_damage(&offsets).name()));
+        lines
+    }
+
+    /// The leader's next batch comes after a gap, and the follower's last one is some hours old.
+    fn skip(&self, args: &Args<'_>) -> Vec<String> {
+        let mut batch = BatchBuilder::new(self.end + args.number("gap", 1));
+        batch.push_pair(0, Some(b"key"), Some(b"value"));
+        let age_ms = || Some(args.number("hours", 0) * 3_600_000);
+        let tombstones_from = args.named.get("tombstones-from").map(|offset| offset.parse().unwrap());
+        let must_restart =
+            self.replica.may_miss_tombstone(&batch.build(), tombstones_from, &self.log(), age_ms);
+        vec![if must_restart { "copy the whole log again" } else { "append" }.to_owned()]
     }
 
     fn report(&mut self, args: &Args<'_>) -> Vec<String> {
@@ -270,6 +295,9 @@ impl ::scripts::World for World {
             "sync-ends" => self.step(Input::Synced(Duration::from_millis(6))),
             "sync-fails" => self.step(Input::SyncFailed(ErrorCode::KAFKA_STORAGE_ERROR)),
             "truncate" => self.step(Input::Truncated { is_full: false }),
+            "damage" => self.damage(&args),
+            "leader-is-damaged" => self.step(Input::LeaderDamaged(args.number("offset", 0))),
+            "leader-skips" => self.skip(&args),
             "out-of-space" => self.step(Input::OutOfSpace),
             "check-lag" => self.step(Input::LagCheck),
             "check-recovery" => self.step(Input::RecoveryCheck),

@@ -24,7 +24,7 @@ pub(super) struct Schedule {
     /// Logs that were taken in this round. In a round, each log that is due is cleaned once.
     taken: HashSet<LogId>,
     failing: HashMap<LogId, Failures>,
-    /// Logs with damaged files. As in Kafka, the cleaner does not try them again before a restart.
+    /// Logs with records that cannot be parsed. As in Kafka, the cleaner does not try them again before a restart.
     uncleanable: HashSet<LogId>,
 }
 

@@ -14,6 +14,7 @@ use crate::clock;
 use crate::context::Context;
 use crate::replica::followed_leader::divergence_offset;
 use crate::replica::partition::{LeaderOffsets, Locked, Partition, PartitionState, Repair, Truncation};
+use crate::replica::rules::{Input, TOMBSTONES_FROM_TAG};
 
 /// The next step for the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,10 +79,14 @@ pub(super) fn take(
                 // middle of the log. If the repair has truncated the log to that offset, the fetched records
                 // continue the log. Append them now instead of fetching them again, because the leader does
                 // not send the same high watermark twice in a fetch session.
-                if ends_at_hole { append(ctx, partition, state, data) } else { step }
+                if ends_at_hole { append_or_restart(ctx, partition, state, data) } else { step }
             }
-            None => append(ctx, partition, state, data),
+            None => append_or_restart(ctx, partition, state, data),
         },
+        ResponseKind::Rejected(ErrorCode::CORRUPT_MESSAGE) => {
+            partition.step(&mut state, Input::LeaderDamaged(requested.offset));
+            FetcherStep::Pause
+        }
         ResponseKind::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
         ResponseKind::Rejected(ErrorCode::FENCED_LEADER_EPOCH) => {
             tracing::info!(
@@ -223,6 +228,28 @@ fn is_copy_without_space(ctx: &Context, partition: &Partition, state: &Partition
 
 fn leader_offsets(data: &PartitionData) -> LeaderOffsets {
     LeaderOffsets { high_watermark: data.high_watermark, log_start: data.log_start_offset }
+}
+
+/// Appends the records, unless the log must be copied again because it may have missed a tombstone.
+fn append_or_restart(
+    ctx: &Context,
+    partition: &Arc<Partition>,
+    mut state: Locked<'_>,
+    data: &PartitionData,
+) -> FetcherStep {
+    let records = data.records.as_deref().unwrap_or_default();
+    let field = data.unknown_tagged_fields.get(&TOMBSTONES_FROM_TAG.cast_signed());
+    let tombstones_from = field.and_then(|bytes| bytes.first_chunk().copied()).map(i64::from_be_bytes);
+    let age_ms = || state.log.newest_age_ms(clock::now_ms());
+    if !state.may_miss_tombstone(records, tombstones_from, &state.view(), age_ms) {
+        return append(ctx, partition, state, data);
+    }
+
+    tracing::warn!(
+        "{}: the leader may have removed tombstones that this replica has not seen",
+        partition.name
+    );
+    repair(ctx, partition, &mut state, Repair::Truncate(Truncation::FullyAndStartAt(data.log_start_offset)))
 }
 
 fn append(

@@ -238,6 +238,7 @@ impl Log {
         let Log { segments, config, .. } = self;
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.append(config, records, summary.max_timestamp)?;
+        self.recent.appending(self.log_end_offset, now_ms);
         self.log_end_offset = summary.last_offset + 1;
         self.unflushed_bytes += records.len() as u64;
         self.appended_ms = now_ms;

@@ -24,13 +24,14 @@ use super::manifest::{Entries, Manifest};
 use super::missing::AFTER_THE_END;
 use super::overlaps;
 use super::producers::Producers;
-use super::recovery::{self, Checked, Damage, SyncedStart};
+use super::recent::Recent;
+use super::recovery::{self, Checked, Damage, LastGap, SyncedStart};
 use super::{quarantine, replaced};
 use crate::config::LogConfig;
 use crate::durable;
 use crate::error::StorageError;
 use crate::leader_epochs::EpochRun;
-use crate::names::{FileKind, MANIFEST_FILE, missing_offset, quarantine_path};
+use crate::names::{FileKind, MANIFEST_FILE, SKIP_DAMAGE_FILE, missing_offset, quarantine_path};
 use crate::scan::{Bounds, is_unknown_format};
 use crate::segment::Segment;
 
@@ -61,7 +62,7 @@ impl Log {
 
         // List the segments, after completing any interrupted deletion or compaction.
         let mut opening = Opening::new(dir, config.into(), args, &names)?;
-        let args = opening.args;
+        let (args, validates_all) = (opening.args, opening.validates_all);
         let mut inventory = Inventory::take(dir, names)?;
         opening.set_segments(&inventory);
         if !args.clean_shutdown && Kind::of(&args) == Kind::Replica {
@@ -97,6 +98,9 @@ impl Log {
 
         // Sync any indexes that were rebuilt for a segment below the recovery point.
         log.flush(log.synced_offset)?;
+        if validates_all {
+            remove(&dir.join(SKIP_DAMAGE_FILE))?;
+        }
         Ok((log, report))
     }
 }
@@ -128,6 +132,8 @@ struct Opening {
     /// The end offset and last leader epoch of each segment that looks intact. They are later compared with
     /// the leader epoch checkpoint.
     ends: Vec<End>,
+    /// Whether the operator has asked to validate every batch, with [`SKIP_DAMAGE_FILE`].
+    validates_all: bool,
 }
 
 impl Opening {
@@ -166,6 +172,7 @@ impl Opening {
             found,
             manifest,
             ends: Vec::new(),
+            validates_all: names.iter().any(|name| name == SKIP_DAMAGE_FILE),
         })
     }
 
@@ -243,6 +250,7 @@ impl Opening {
             clean_offset: if is_intact { args.clean_offset } else { 0 },
             skipped_from: i64::MAX,
             appended_ms: args.now_ms,
+            recent: Recent::default(),
             swapping: -1,
             opened_sealed: AtomicBool::new(false),
             idle_end: -1,
@@ -376,12 +384,16 @@ impl Opening {
         let Some(active) = self.segments.last_mut() else { return Ok(self.args.log_start_offset) };
 
         // After a clean shutdown, the last batch headers normally give the end without a scan.
-        let known_end = if self.args.clean_shutdown && is_contiguous { active.next_offset()? } else { None };
+        let may_skip_scan = self.args.clean_shutdown && is_contiguous && !self.validates_all;
+        let known_end = if may_skip_scan { active.next_offset()? } else { None };
+        let known_end = known_end.filter(|end| !(1..*end).contains(&self.args.recovery_point));
 
         // Choose the first segment to recover. After a clean shutdown, it is the last segment. If the last
         // two segments may overlap, recover at least those two.
         let newest = self.segments.len() - 1;
-        let first = if self.args.clean_shutdown {
+        let first = if self.validates_all {
+            0
+        } else if self.args.clean_shutdown {
             newest
         } else {
             let point = self.sealed_to();
@@ -483,11 +495,11 @@ impl Opening {
         // Skip the synced batches. After a clean shutdown, a segment is only recovered if it looks damaged,
         // and the metadata log tolerates no damage, so those are validated in full.
         let bounds = Bounds { base_offset, limit };
-        let is_trusted = !self.args.clean_shutdown && Kind::of(&self.args) == Kind::Replica;
+        let is_trusted =
+            !self.args.clean_shutdown && !self.validates_all && Kind::of(&self.args) == Kind::Replica;
         let trusted_to = if is_trusted && self.scanned_from.is_some() { self.args.recovery_point } else { 0 };
         let synced = SyncedStart::find(&file, segment.size(), bounds, trusted_to)
             .map_err(StorageError::of("read", &path))?;
-        let validated_from = synced.last_position;
 
         let unsynced_bytes = segment.size() - synced.end_position;
         if unsynced_bytes >= LARGE_SEGMENT_BYTES {
@@ -504,6 +516,9 @@ impl Opening {
         // that point counts as corruption.
         let mut checked = recovery::check(&file, bounds, self.synced_to, synced)
             .map_err(StorageError::of("read", &path))?;
+        if limit == i64::MAX && Kind::of(&self.args) == Kind::Replica {
+            self.judge_last_offset(&mut checked)?;
+        }
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
         let torn = torn.map(|torn| checked.cut_before(torn));
         if self.args.durable_end.is_some() {
@@ -539,13 +554,40 @@ impl Opening {
         // Replace the segment with one that has the new size and fresh indexes.
         let size = checked.file_size - removed_bytes;
         let mut segment = Segment::existing(&self.dir, base_offset, size, &self.config, self.args.now_ms);
-        let is_intact = checked.damage.is_empty() || removed_bytes > 0;
-        segment.recover(if is_intact { validated_from } else { size })?;
+        segment.recover()?;
         self.segments[at] = segment;
         if at + 1 < self.segments.len() {
             self.segments[at].release()?;
         }
         Ok(checked.next_offset)
+    }
+
+    /// Judges the base offset of the log's last batch, which no later batch can contradict. It is suspect if it
+    /// follows a gap, and differs from the start of that gap by one bit.
+    fn judge_last_offset(&self, checked: &mut Checked) -> Result<(), StorageError> {
+        let Some(LastGap { offsets, batch }) = checked.last_gap.clone() else { return Ok(()) };
+        let is_suspect = (offsets.start ^ offsets.end).count_ones() == 1;
+        if !is_suspect || checked.next_offset == self.args.recovery_point {
+            return Ok(());
+        }
+
+        // Without a second witness, the batch stays, and only a follower fetches it again.
+        let end_without_gap = checked.next_offset - (offsets.end - offsets.start);
+        if end_without_gap != self.args.recovery_point {
+            return self.remember_missing(offsets.start..checked.next_offset);
+        }
+
+        let (first_offset, next_offset) = (offsets.start, offsets.start);
+        checked.damage.push(Damage {
+            bytes: batch,
+            first_offset,
+            next_offset,
+            keep: true,
+            is_unwritten: false,
+        });
+        checked.epochs.truncate_to(first_offset);
+        checked.next_offset = first_offset;
+        Ok(())
     }
 
     /// Rewrites the segment at index `at` without its damaged batches, and returns the number of removed
@@ -557,8 +599,8 @@ impl Opening {
             tracing::error!(
                 log = %path.display(), first_offset = first.first_offset,
                 "a damaged batch stays in its segment, because the disk has no room to rewrite the segment. If there is no \
-                 other replica: free some space, stop the broker, delete .kafka_cleanshutdown and \
-                 recovery-point-offset-checkpoint, and start it again"
+                 other replica: free some space, create a file named {SKIP_DAMAGE_FILE} beside the segment, and restart \
+                 the broker"
             );
             return Ok(0);
         }

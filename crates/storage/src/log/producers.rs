@@ -18,7 +18,7 @@ use crate::durable;
 use crate::error::{ReadError, StorageError};
 use crate::names::FileKind;
 use crate::producer_state::{ProducerStates, ProducerUpdate};
-use crate::segment::{Segment, mark_file_deleted};
+use crate::segment::{Scrutiny, Segment, mark_file_deleted};
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
 /// The state of the producers, and the files that hold it.
@@ -115,7 +115,7 @@ impl Log {
 
             // Find the position to start at. If the batch at `from` is damaged, read the whole segment.
             let start = if from > base_offset {
-                match segment.find(from, i64::MAX) {
+                match segment.find(from, i64::MAX, Scrutiny::Headers) {
                     Ok(found) => found.map_or(segment.size(), |found| found.position),
                     Err(ReadError::Io(e)) => return Err(e),
                     Err(_) => 0,
@@ -220,7 +220,8 @@ impl Log {
                 Ok(false) => {}
                 Err(TxnIndexError::Io(e)) => return Err(e.into()),
                 Err(TxnIndexError::Corrupt { .. }) => {
-                    return Err(ReadError::Corrupt { base_offset, position: 0 });
+                    let end = self.segment_end_offset(self.segment_index(base_offset));
+                    return Err(ReadError::Damaged(base_offset..end));
                 }
             }
         }

@@ -6,7 +6,9 @@ use super::Log;
 use super::api::{LogSlice, OffsetPosition};
 use crate::cold::ColdPart;
 use crate::error::{ReadError, StorageError};
-use crate::segment::{Found, Segment};
+use crate::names::FileKind;
+use crate::scan::verify;
+use crate::segment::{Found, Scrutiny, Segment};
 
 impl Log {
     /// Returns up to `max_bytes` from one segment, starting with the batch that contains `offset`. Only
@@ -16,6 +18,9 @@ impl Log {
     /// If the first batch is larger than `max_bytes`, it is returned in full when `min_one_batch` is set.
     /// Otherwise, the slice is empty, since a partial first batch is of no use to the reader. The slice is
     /// also empty if `offset` lies between `upper_bound` and the log end offset.
+    ///
+    /// All whole batches in the slice have been verified. The slice ends before a damaged batch, and a read of
+    /// that batch fails.
     pub fn read(
         &self,
         offset: i64,
@@ -23,6 +28,65 @@ impl Log {
         upper_bound: i64,
         min_one_batch: bool,
     ) -> Result<LogSlice, ReadError> {
+        let (slice, first_offset) =
+            self.slice(offset, max_bytes, upper_bound, min_one_batch, Scrutiny::Full)?;
+        if slice.len == 0 { Ok(slice) } else { self.verified(slice, first_offset) }
+    }
+
+    /// Like [`Log::read`], but does not read the [recent](super::recent) batches of the active segment.
+    pub fn read_at_time(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        upper_bound: i64,
+        min_one_batch: bool,
+        now_ms: i64,
+    ) -> Result<LogSlice, ReadError> {
+        let has_records = offset < upper_bound.min(self.log_end_offset);
+        if !has_records || offset < self.active().base_offset() {
+            return self.read(offset, max_bytes, upper_bound, min_one_batch);
+        }
+
+        if !self.recent.is_recent(offset, now_ms) {
+            // The kernel's read-ahead may reach the recent batches.
+            self.recent.reloading(self.log_end_offset);
+        } else if !self.recent.may_be_reloaded(offset) {
+            let (slice, _) = self.slice(offset, max_bytes, upper_bound, min_one_batch, Scrutiny::None)?;
+            if ColdPart::of_records(&slice.segment, slice.position..slice.position + slice.len as u64)
+                .is_none()
+            {
+                return Ok(slice);
+            }
+            self.recent.reloading(self.log_end_offset);
+        }
+        self.read(offset, max_bytes, upper_bound, min_one_batch)
+    }
+
+    /// Shortens a slice to its intact batches. `first_offset` is the base offset that its first batch must have.
+    fn verified(&self, slice: LogSlice, first_offset: i64) -> Result<LogSlice, ReadError> {
+        let at = self.segment_index(slice.segment.base_offset());
+        let (file, expected) = (&*slice.segment, self.expected(at));
+        let failed = || self.segments[at].failed("read", FileKind::Log);
+
+        let bytes = slice.position..slice.position + slice.len as u64;
+        let verdict = verify(file, bytes, first_offset, expected).map_err(failed())?;
+        match (verdict.conflict, verdict.end - slice.position) {
+            (None, _) => Ok(slice),
+            (Some(_), 0) => Err(ReadError::Damaged(verdict.damage(file, expected).map_err(failed())?.0)),
+            (Some(_), len) => Ok(LogSlice { len: len as usize, ..slice }),
+        }
+    }
+
+    /// Locates the bytes for [`Log::read`]. Also returns the base offset of their first batch.
+    fn slice(
+        &self,
+        offset: i64,
+        max_bytes: usize,
+        upper_bound: i64,
+        min_one_batch: bool,
+        scrutiny: Scrutiny,
+    ) -> Result<(LogSlice, i64), ReadError> {
+        let find = |at, offset| self.opened(at).find(offset, self.segment_end_offset(at), scrutiny);
         self.check_range(offset)?;
         let bound = upper_bound.min(self.log_end_offset);
         if offset >= bound {
@@ -32,7 +96,7 @@ impl Log {
         // Find the first batch that ends at or after `offset`.
         let mut at = self.segment_index(offset);
         let found = loop {
-            match self.find_in(at, offset)? {
+            match find(at, offset)? {
                 Some(found) => break found,
                 // Compaction has removed the rest of this segment, so continue with the next segment.
                 None if at + 1 < self.segments.len() => at += 1,
@@ -56,20 +120,14 @@ impl Log {
         let mut end = segment.size();
         let mut upper_offset = end_of_segment;
         if bound < end_of_segment {
-            if let Some(bound_at) = self.find_in(at, bound)? {
+            if let Some(bound_at) = find(at, bound)? {
                 end = bound_at.position;
             }
             upper_offset = bound;
         }
 
-        // Batches from before the log was opened may be corrupt, so check their headers before serving them.
-        let requested_end = end.min(found.position.saturating_add(limit as u64));
-        let good_end = segment.plausible_end(&found, requested_end, self.offset_limit(at))?;
-
         let available = end.saturating_sub(found.position);
-        let len = if good_end < requested_end {
-            (good_end - found.position) as usize
-        } else if available <= limit as u64 {
+        let len = if available <= limit as u64 {
             available as usize
         } else {
             // `max_bytes` ends the slice early, so lower `upper_offset` to match. The offset index is sparse,
@@ -79,12 +137,18 @@ impl Log {
             }
             limit
         };
-        Ok(LogSlice { segment: segment.file()?, position: found.position, len, upper_offset })
+        Ok((
+            LogSlice { segment: segment.file()?, position: found.position, len, upper_offset },
+            found.base_offset,
+        ))
     }
 
-    fn empty_slice(&self, offset: i64) -> Result<LogSlice, ReadError> {
+    fn empty_slice(&self, offset: i64) -> Result<(LogSlice, i64), ReadError> {
         let active = self.active();
-        Ok(LogSlice { segment: active.file()?, position: active.size(), len: 0, upper_offset: offset })
+        Ok((
+            LogSlice { segment: active.file()?, position: active.size(), len: 0, upper_offset: offset },
+            offset,
+        ))
     }
 
     fn check_range(&self, offset: i64) -> Result<(), ReadError> {
@@ -106,7 +170,7 @@ impl Log {
 
     /// Calls [`Segment::find`] on the segment at index `at`.
     pub(super) fn find_in(&self, at: usize, offset: i64) -> Result<Option<Found>, ReadError> {
-        self.opened(at).find(offset, self.offset_limit(at))
+        self.opened(at).find(offset, self.segment_end_offset(at), Scrutiny::Headers)
     }
 
     /// Returns the segment at index `at` for a read. If it is a sealed segment, notes that the next
@@ -142,7 +206,12 @@ impl Log {
         if !(self.log_start_offset..self.log_end_offset).contains(&offset) {
             return Ok(None);
         }
-        self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)
+
+        let cold = self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)?;
+        if cold.is_some() && offset >= self.active().base_offset() {
+            self.recent.reloading(self.log_end_offset);
+        }
+        Ok(cold)
     }
 
     /// Frees the resources that reads have acquired: closes the files of sealed segments, and drops their

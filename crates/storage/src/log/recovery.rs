@@ -51,7 +51,16 @@ pub(super) struct Checked {
     pub(super) next_offset: i64,
     /// The first offset of the first gap between two batches, if there is a gap.
     pub(super) first_gap: Option<i64>,
+    /// Set if the last batch follows a gap.
+    pub(super) last_gap: Option<LastGap>,
     pub(super) epochs: EpochScan,
+}
+
+/// A gap in the offsets, and the bytes of the batch after it.
+#[derive(Debug, Clone)]
+pub(super) struct LastGap {
+    pub(super) offsets: Range<i64>,
+    pub(super) batch: Range<u64>,
 }
 
 impl Checked {
@@ -137,9 +146,6 @@ pub(super) fn check(
     let mut checked = Checked { file_size, ..start.checked };
     let mut scan = BatchScan::new(file, start.last_position, file_size, Depth::Checked);
     let mut search = Search::new(file, file_size, bounds);
-    // Only set if there was an offset gap before the previous batch. Holds the byte range of that batch, and
-    // the first offset of the gap.
-    let mut after_gap: Option<(Range<u64>, i64)> = None;
 
     loop {
         // In unsynced data, an unknown magic is treated as a torn write and not as a newer format.
@@ -164,7 +170,8 @@ pub(super) fn check(
         // current one.
         if let Some(header) = &header
             && header.base_offset < checked.next_offset
-            && let Some((bytes, before)) = after_gap.take()
+            && let Some(LastGap { offsets: Range { start: before, .. }, batch: bytes }) =
+                checked.last_gap.take()
             && header.base_offset >= before
         {
             checked.epochs.truncate_to(before);
@@ -180,13 +187,14 @@ pub(super) fn check(
 
         match header {
             Some(header) if header.base_offset >= checked.next_offset => {
-                after_gap = (header.base_offset > checked.next_offset)
-                    .then(|| (position..scan.next_position(), checked.next_offset));
+                let offsets = checked.next_offset..header.base_offset;
+                checked.last_gap =
+                    (!offsets.is_empty()).then(|| LastGap { offsets, batch: position..scan.next_position() });
                 add_batch(&mut checked, &header);
             }
             _ => {
                 // Everything up to the next valid batch, or to the end of the file, is damage.
-                after_gap = None;
+                checked.last_gap = None;
                 let found = search.next_good(position + 1, checked.next_offset)?;
                 let (end, next_offset) = found.unwrap_or((file_size, checked.next_offset));
                 let first_offset = checked.next_offset;

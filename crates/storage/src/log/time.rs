@@ -163,6 +163,13 @@ impl Log {
         offset_of_max_timestamp(|| Ok::<_, ReadError>(self))
     }
 
+    /// The age of the newest timestamp in the last segment that has records. `None` if it is unknown.
+    pub fn newest_age_ms(&self, now_ms: i64) -> Option<i64> {
+        let at = self.segments.iter().rposition(|segment| segment.size() > 0)?;
+        let timestamp = self.opened(at).largest().ok()?.timestamp;
+        Some(now_ms.saturating_add(self.segment_older_by(at)).saturating_sub(timestamp))
+    }
+
     /// The first offset and the file of each segment, in order. ListOffsets v0 uses the modification times of
     /// these files.
     pub fn segment_starts(&self) -> impl DoubleEndedIterator<Item = (i64, PathBuf)> {
@@ -250,6 +257,7 @@ impl SearchRange {
             }
 
             let bytes = self.file.read_bytes(scan.position(), header.size()).map_err(failed())?;
+            protocol::batch::verify_crc(&bytes).map_err(|_| corrupt(scan.position()))?;
             match first_record(&header, &bytes, |offset, at| at >= timestamp && offset >= self.first_offset) {
                 Ok(None) => {}
                 Ok(found) => return Ok(found),

@@ -2,6 +2,7 @@
 
 use super::Log;
 use super::api::PendingDeletion;
+use super::recent::Recent;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
@@ -81,6 +82,7 @@ impl Log {
 
     fn truncate_suffix(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         self.generation += 1;
+        self.recent = Recent::default();
         self.cancel_swap()?;
 
         // Delete the segments that lie entirely at or above the offset, newest first.
@@ -126,6 +128,7 @@ impl Log {
 
     fn restart_at(&mut self, offset: i64) -> Result<PendingDeletion, StorageError> {
         self.generation += 1;
+        self.recent = Recent::default();
         self.cancel_swap()?;
 
         // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest

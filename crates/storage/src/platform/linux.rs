@@ -4,10 +4,10 @@ use std::fs::{self, File};
 use std::io::{self, IoSliceMut};
 use std::num::NonZeroU64;
 use std::os::fd::BorrowedFd;
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate, sendfile, syncfs};
+use rustix::fs::{Advice, FallocateFlags, OFlags, fadvise, fallocate, sendfile, syncfs};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use crate::error::StorageError;
@@ -33,6 +33,14 @@ pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
 pub(crate) fn load(file: BorrowedFd<'_>, mut position: u64, length: usize) -> io::Result<usize> {
     let null = open_device(Path::new("/dev/null"))?;
     Ok(sendfile(null, file, Some(&mut position), length)?)
+}
+
+/// Opens a file for reads that bypass the page cache, unless its file system cannot do that.
+pub(crate) fn open_uncached(path: &Path) -> io::Result<File> {
+    match File::options().read(true).custom_flags(OFlags::DIRECT.bits().cast_signed()).open(path) {
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::INVAL) => File::open(path),
+        opened => opened,
+    }
 }
 
 /// In a chroot, a device's path may be an ordinary file, which must not receive records.

@@ -54,6 +54,11 @@ pub(crate) fn load(_file: BorrowedFd<'_>, _position: u64, _length: usize) -> io:
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Opens a file for ordinary reads, because there is no portable way to bypass the page cache.
+pub(crate) fn open_uncached(path: &Path) -> io::Result<File> {
+    File::open(path)
+}
+
 /// Does nothing. `posix_fallocate` would increase the file's size, but the size must show where the records
 /// end.
 pub(crate) fn reserve(_file: &File, _bytes: u64) -> io::Result<()> {

@@ -129,7 +129,7 @@ impl<'a> Search<'a> {
 }
 
 /// Whether a batch with a valid CRC begins at `position`.
-pub(super) fn good_at(file: &SegmentFile, position: u64, end: u64) -> io::Result<bool> {
+pub(crate) fn good_at(file: &SegmentFile, position: u64, end: u64) -> io::Result<bool> {
     match BatchScan::new(file, position, end, Depth::Checked).step() {
         Err(error) if is_unknown_format(&error) => Ok(true),
         step => Ok(matches!(step?, Step::Batch(_))),

@@ -27,15 +27,6 @@ pub(crate) struct Plausible {
     pub(crate) after_damage: bool,
 }
 
-/// The limits of a walk, as positions in the file.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct WalkEnds {
-    /// The file position at which the walk ends.
-    pub(crate) size: u64,
-    /// Batches from this position on are known to be valid.
-    pub(crate) trusted_from: u64,
-}
-
 /// A walk over the headers of a segment.
 #[derive(Debug)]
 pub(crate) struct Walk<'a> {
@@ -44,7 +35,7 @@ pub(crate) struct Walk<'a> {
     search: Search<'a>,
     bounds: Bounds,
     size: u64,
-    trusted_from: u64,
+    is_trusted: bool,
     /// The offset after the last returned batch; `None` if it is unknown.
     next_offset: Option<i64>,
     damaged: bool,
@@ -53,20 +44,21 @@ pub(crate) struct Walk<'a> {
 impl<'a> Walk<'a> {
     /// Starts a walk over the batch headers at the file position `position`. `next_offset`, if given, is the
     /// lowest base offset that the first batch may have.
-    ///
-    /// Batches at or after `ends.trusted_from` are known to be valid, so the walk does not compare them with
-    /// the following batch.
     pub(crate) fn new(
         file: &'a SegmentFile,
         position: u64,
-        ends: WalkEnds,
+        size: u64,
         next_offset: Option<i64>,
         bounds: Bounds,
     ) -> Walk<'a> {
-        let WalkEnds { size, trusted_from } = ends;
         let scan = BatchScan::new(file, position, size, Depth::Header);
         let search = Search::new(file, size, bounds);
-        Walk { file, scan, search, bounds, size, trusted_from, next_offset, damaged: false }
+        Walk { file, scan, search, bounds, size, is_trusted: false, next_offset, damaged: false }
+    }
+
+    /// A trusted walk does not compare a batch with the following one.
+    pub(crate) fn trusted(self, is_trusted: bool) -> Self {
+        Self { is_trusted, ..self }
     }
 
     /// The next batch; `None` at the end.
@@ -101,11 +93,6 @@ impl<'a> Walk<'a> {
         self.damaged
     }
 
-    /// The offset after the last returned batch.
-    pub(crate) fn next_offset(&self) -> Option<i64> {
-        self.next_offset
-    }
-
     /// Whether a header is consistent with the previous and the next batch.
     fn fits(&mut self, header: &BatchHeader) -> io::Result<bool> {
         let next_offset = self.next_offset.unwrap_or(header.base_offset);
@@ -114,7 +101,7 @@ impl<'a> Walk<'a> {
         }
 
         let position = self.scan.position();
-        if position >= self.trusted_from {
+        if self.is_trusted {
             return Ok(true);
         }
 

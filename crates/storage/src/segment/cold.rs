@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::Segment;
+use super::{Scrutiny, Segment};
 use crate::cold::ColdPart;
 use crate::error::ReadError;
 use crate::index::{MAX_TRACKED_READERS, OffsetEntry};
@@ -65,7 +65,10 @@ impl Segment {
         self.load(&mut lazy)?;
 
         // Ask the kernel about the bytes that the read would touch, plus some read-ahead.
-        let entry = lazy.indexes.as_mut().and_then(|indexes| self.entry_before(indexes, offset).ok()?);
+        let entry = lazy
+            .indexes
+            .as_mut()
+            .and_then(|indexes| self.entry_before(indexes, offset, Scrutiny::Full).ok()?);
         let start = entry.map_or(0, |entry| u64::from(entry.position));
         let needed = max_bytes as u64 + INDEX_SLACK_BYTES;
         let end = self.size.min(start.saturating_add(needed.max(READ_AHEAD_BYTES)));

@@ -9,7 +9,7 @@ use super::{Indexes, Largest, Lazy, Segment, time_entry};
 use crate::error::{ReadError, StorageError};
 use crate::index::{OffsetEntry, OffsetIndex, TimeEntry, TimeIndex};
 use crate::names::{FileKind, FilePath};
-use crate::scan::{BatchScan, Depth, Plausible, Step};
+use crate::scan::{BatchScan, Bounds, Depth, Plausible, Step, Walk, good_at};
 use crate::segment_file::SegmentFile;
 
 /// A batch in a segment.
@@ -23,6 +23,17 @@ pub(crate) struct Found {
     /// last offset, and that is stored here instead. [`Segment::locate`] always returns the real first
     /// offset.
     pub(crate) base_offset: i64,
+}
+
+/// How much a lookup checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scrutiny {
+    /// The batches were just written, and have not been read from the disk.
+    None,
+    /// Each header must fit between its neighbours.
+    Headers,
+    /// An offset in a gap also needs an intact batch before the gap, because damage can shorten a batch's range.
+    Full,
 }
 
 impl Indexes {
@@ -76,7 +87,12 @@ impl Indexes {
 impl Segment {
     /// Finds the first batch whose last offset is at least `offset`; `None` if there is none. `limit` is the
     /// base offset of the next segment.
-    pub(crate) fn find(&self, offset: i64, limit: i64) -> Result<Option<Found>, ReadError> {
+    pub(crate) fn find(
+        &self,
+        offset: i64,
+        limit: i64,
+        scrutiny: Scrutiny,
+    ) -> Result<Option<Found>, ReadError> {
         // Most reads are near the end of the segment, and need no index.
         if let Some((position, base_offset, end)) = self.tail.find(offset) {
             return Ok(Some(Found { position, end: end.unwrap_or(self.size), base_offset }));
@@ -85,11 +101,12 @@ impl Segment {
         // Search from the index. If an entry turns out to be wrong, rebuild the index and try once more.
         let mut lazy = self.lazy.lock();
         self.load(&mut lazy)?;
-        match self.find_from_index(&mut lazy, offset, limit)? {
+        match self.find_from_index(&mut lazy, offset, limit, scrutiny)? {
             Some(found) => Ok(found),
             None => {
                 self.rebuild(&mut lazy, "an entry does not match the log")?;
-                self.find_from_index(&mut lazy, offset, limit)?.ok_or_else(|| self.corrupt(0))
+                self.find_from_index(&mut lazy, offset, limit, scrutiny)?
+                    .ok_or(ReadError::Damaged(offset..offset + 1))
             }
         }
     }
@@ -103,55 +120,78 @@ impl Segment {
         lazy: &mut Lazy,
         offset: i64,
         limit: i64,
+        scrutiny: Scrutiny,
     ) -> Result<Option<Option<Found>>, ReadError> {
         let file = self.file_in(lazy)?;
-        let entry = lazy.indexes.as_mut().map_or(Ok(None), |indexes| self.entry_before(indexes, offset));
+        let entry =
+            lazy.indexes.as_mut().map_or(Ok(None), |indexes| self.entry_before(indexes, offset, scrutiny));
         let Ok(entry) = entry else { return Ok(None) };
 
         // Walk forward from the index entry, or from the start of the segment.
         let start = entry.map_or(0, |e| u64::from(e.position));
         let begin = if entry.is_some() { None } else { Some(self.base_offset) };
-        let mut walk = self.walk(&file, start, begin, limit);
-        let mut first = true;
-        loop {
-            let step = walk.step().map_err(self.failed("read", FileKind::Log))?;
+        let mut walk = self.walk(&file, start, begin, limit).trusted(scrutiny == Scrutiny::None);
+        let failed = || self.failed("read", FileKind::Log);
+        let mut previous: Option<Plausible> = None;
+        let next = loop {
+            let step = walk.step().map_err(failed())?;
 
             // The first batch of the walk must be the one that the index entry points to.
             let is_mismatch = |batch: &Plausible| {
                 batch.position != start || entry.is_some_and(|e| !self.entry_fits(e, &batch.header))
             };
-            if first && entry.is_some() && step.as_ref().is_none_or(is_mismatch) {
+            if previous.is_none() && entry.is_some() && step.as_ref().is_none_or(is_mismatch) {
                 return Ok(None);
             }
-            first = false;
 
-            let Some(batch) = step else {
-                return if walk.ended_damaged() { Err(self.corrupt(self.size)) } else { Ok(Some(None)) };
-            };
-            if batch.header.last_offset() >= offset {
-                let base_offset = batch.header.base_offset;
+            match step {
+                Some(batch) if batch.header.last_offset() < offset => previous = Some(batch),
+                next => break next,
+            }
+        };
 
-                // If damaged bytes precede this batch, the wanted offset may have been among them.
-                if base_offset > offset && batch.after_damage {
-                    return Err(self.corrupt(batch.position));
-                }
-                return Ok(Some(Some(Found { position: batch.position, end: batch.end, base_offset })));
+        // If no batch contains the offset, it may have been in damaged bytes.
+        let gap_end = next.as_ref().map_or(limit, |batch| batch.header.base_offset);
+        if offset < gap_end {
+            if next.as_ref().map_or(walk.ended_damaged(), |batch| batch.after_damage) {
+                let gap_start = previous.map_or(self.base_offset, |batch| batch.header.next_offset());
+                return Err(ReadError::Damaged(gap_start..gap_end));
+            }
+            if let Some(before) = previous.filter(|_| scrutiny == Scrutiny::Full)
+                && !good_at(&file, before.position, before.end).map_err(failed())?
+            {
+                return Err(ReadError::Damaged(before.header.base_offset..gap_end));
             }
         }
+
+        let found =
+            |batch: Plausible| Found { position: batch.position, end: batch.end, base_offset: gap_end };
+        Ok(Some(next.map(found)))
     }
 
-    /// The index entry at which a search for `offset` starts. This is normally the last entry at or below
-    /// `offset`.
-    ///
-    /// If that entry's batch has not been validated since the log was opened, the entry before it is returned
-    /// instead. The search then also passes the preceding batch, and can detect a base offset that is out of
-    /// order.
-    pub(super) fn entry_before(&self, indexes: &mut Indexes, offset: i64) -> io::Result<Option<OffsetEntry>> {
-        let last = indexes.offsets.floor(|e| i64::from(e.relative) + self.base_offset <= offset)?;
-        match last {
-            Some(last) if u64::from(last.position) < self.trusted_from => {
-                indexes.offsets.floor(|e| e.relative < last.relative)
-            }
+    /// Starts a walk from the batch at `position` to the end of the segment. That batch's offset must be at
+    /// least `next_offset`, if given.
+    pub(crate) fn walk<'a>(
+        &self,
+        file: &'a SegmentFile,
+        position: u64,
+        next_offset: Option<i64>,
+        limit: i64,
+    ) -> Walk<'a> {
+        Walk::new(file, position, self.size, next_offset, Bounds { base_offset: self.base_offset, limit })
+    }
+
+    /// The index entry at which a search for `offset` starts. This is the last entry at or below `offset`, or the
+    /// one before it if headers are checked. The search then also passes the preceding batch, and can detect a
+    /// base offset that is out of order.
+    pub(super) fn entry_before(
+        &self,
+        indexes: &mut Indexes,
+        offset: i64,
+        scrutiny: Scrutiny,
+    ) -> io::Result<Option<OffsetEntry>> {
+        match indexes.offsets.floor(|e| i64::from(e.relative) + self.base_offset <= offset)? {
+            Some(last) if scrutiny != Scrutiny::None => indexes.offsets.floor(|e| e.relative < last.relative),
             last => Ok(last),
         }
     }
@@ -213,7 +253,8 @@ impl Segment {
         let entry = floor(&mut lazy).map_err(self.failed("read", FileKind::TimeIndex))?;
         let Some(entry) = entry else { return Ok(0) };
         let offset = i64::from(entry.relative) + self.base_offset;
-        Ok(self.find_from_index(&mut lazy, offset, i64::MAX)?.flatten().map_or(0, |found| found.position))
+        let found = self.find_from_index(&mut lazy, offset, i64::MAX, Scrutiny::Headers)?;
+        Ok(found.flatten().map_or(0, |found| found.position))
     }
 
     /// The header of the first batch.
@@ -385,15 +426,13 @@ impl Segment {
         }
     }
 
-    /// Truncates the file to the segment's size and rebuilds the indexes. Called after recovery has found the
-    /// batches from the position `valid_from` on to be valid. Reads keep checking the headers before it.
-    pub(crate) fn recover(&mut self, valid_from: u64) -> Result<(), StorageError> {
+    /// Truncates the file to the segment's size and rebuilds the indexes.
+    pub(crate) fn recover(&mut self) -> Result<(), StorageError> {
         let file = self.file()?;
         let path = self.path(FileKind::Log);
         if file.len().map_err(StorageError::of("stat", &path))? > self.size {
             file.set_len(self.size).map_err(StorageError::of("truncate", &path))?;
         }
-        self.trusted_from = valid_from;
 
         let mut lazy = std::mem::take(self.lazy.get_mut());
         let result = self.write_new_indexes(&mut lazy);
@@ -430,7 +469,9 @@ impl Segment {
     /// Like [`Segment::find`], with two differences. Damage is reported as an IO error, and the base offset
     /// is the real one even for a compressed wrapper message of format 0 or 1.
     pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
-        let Some(found) = self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))? else {
+        let Some(found) =
+            self.find(offset, i64::MAX, Scrutiny::Headers).map_err(|e| self.as_storage_error(e))?
+        else {
             return Ok(None);
         };
         let exact = self.file()?.header_at(found.position, found.end);
@@ -456,9 +497,5 @@ impl Segment {
                 other.to_string(),
             )),
         }
-    }
-
-    pub(super) fn corrupt(&self, position: u64) -> ReadError {
-        ReadError::Corrupt { base_offset: self.base_offset, position }
     }
 }

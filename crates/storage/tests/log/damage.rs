@@ -183,7 +183,7 @@ fn transaction_index_that_is_corrupted_while_the_log_is_open_fails_reads_and_cle
     let log = RefCell::new(assert_whole(&dir, &compacted(), stopped(true)));
     names_with(&dir, ".txnindex").iter().for_each(|name| edit(&dir.join(name), |bytes| bytes.fill(0xff)));
 
-    assert!(matches!(log.borrow().aborted_transactions(0, 40), Err(ReadError::Corrupt { .. })));
+    assert!(matches!(log.borrow().aborted_transactions(0, 40), Err(ReadError::Damaged(_))));
     assert!(matches!(clean_with(&log, NOW, |_| {}), Err(CleanError::Corrupt { .. })));
 }
 

@@ -69,7 +69,8 @@ fn a_batch_with_a_damaged_epoch_is_reported_and_left_unchanged() {
     let (log, report) =
         open(&dir, &LogConfig::default(), OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(NOW) });
     assert_eq!((epochs(&log), report.missing_from), (vec![(1, 0)], Some(2)));
-    assert!(read_all(&log, 0, 1 << 20) == bytes);
+    assert!(fs::read(dir.join("00000000000000000000.log")).unwrap() == bytes);
+    assert!(log.read(2, 1 << 20, i64::MAX, true).is_err());
 }
 
 #[test]

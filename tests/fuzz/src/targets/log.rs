@@ -158,7 +158,7 @@ fn read_all(log: &Log, checked: bool) -> Vec<i64> {
         let slice = match log.read(offset, 4096, log.log_end_offset(), true) {
             Ok(slice) if slice.len > 0 => slice,
             Ok(_) => break,
-            Err(ReadError::Corrupt { .. }) if !checked => break,
+            Err(ReadError::Damaged(_)) if !checked => break,
             Err(e) => panic!("cannot read {offset}: {e}"),
         };
         let bytes = slice.read().expect("a file in memory");

@@ -79,6 +79,7 @@ pub(super) struct Plan {
 const SETTINGS: &[(&str, &[u64])] = &[
     ("group.consumer.session.timeout.ms", &[1_500, 3_500]),
     ("group.initial.rebalance.delay.ms", &[0, 300]),
+    ("log.check.interval.ms", &[1_000, 1_000, 604_800_000]),
     ("log.cleaner.backoff.ms", &[200, 1_000]),
     ("log.cleaner.delete.retention.ms", &[1_000, 1_000, 3_000, 86_400_000]),
     ("log.flush.offset.checkpoint.interval.ms", &[500, 3_000, 60_000]),

@@ -1,4 +1,4 @@
-//! The optional response fields for `minikafka cluster`: reserved space, stray logs (logs on disk that the
+//! The optional response fields for `minikafka cluster`: reserved space, damage, stray logs (logs on disk that the
 //! metadata no longer assigns to this broker), the peers that this broker cannot reach, and its
 //! certificates that are invalid or about to expire.
 //!
@@ -84,7 +84,7 @@ fn certificate_notices(ctx: &Context) -> CertificateNotices {
     notices
 }
 
-/// Adds the reserved space and the stray logs (those no longer assigned to this broker) to each online
+/// Adds the reserved space, the damage and the stray logs (those no longer assigned to this broker) to each online
 /// directory's result. The `deleted` topics are removed from the result's topic list, and their non-empty
 /// logs are listed as stray logs instead.
 async fn add_details(
@@ -109,7 +109,10 @@ async fn add_details(
         }
 
         let reserved_bytes = dir.reserve.bytes_of(u64::try_from(result.total_bytes).unwrap_or(0));
-        DirDetails { reserved_bytes, strays }.write(result);
+        let damaged = replicas.damage_in(at).into_iter();
+        let damaged =
+            damaged.map(|(name, at)| format!("{name} at offsets {} to {}", at.start, at.end - 1)).collect();
+        DirDetails { reserved_bytes, strays, damaged }.write(result);
     }
 }
 

@@ -42,6 +42,12 @@ const KEYS = [
         => certificate_reload_interval_ms: i64,
     boolean("feature.accept.outdated.upgrades").own().or("false").does(OUTDATED_UPGRADES)
         => feature_accept_outdated_upgrades: bool,
+    long("log.check.bytes.per.second").own().or("8388608").at_least(1024)
+        .does("How fast the background check for damaged records reads each log directory.")
+        => log_check_bytes_per_second: i64,
+    long("log.check.interval.ms").own().or("604800000").at_least(0)
+        .does("How often the background check for damaged records reads all logs. Disabled if 0.")
+        => log_check_interval_ms: i64,
     string("log.dir.reserved.space").own().or("0").check(Check::ReservedSpace)
         .does("The free space to reserve in each log directory, in bytes or as a percentage of the volume, such as 5%. \
                Below it, only internal topics take records, and producers get a retriable error. Disabled if 0.")

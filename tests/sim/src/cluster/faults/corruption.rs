@@ -1,7 +1,7 @@
 //! Damages a synced file of a broker while it is down.
 //!
-//! Like Apache Kafka, a broker does not read its synced records at startup, so it may serve a corrupt batch. If the damage is
-//! still there a while later, the operator replaces the disk. Any other damage is for the broker to repair.
+//! No consumer may get a damaged batch. A broker finds one by reading it, or by its background check, which some plans
+//! do not reach. If the damage is still there a while later, the operator replaces the disk.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -83,18 +83,13 @@ async fn read_on(
     reading: &mut Reading,
     wait_ms: i32,
 ) -> Attempt<bool> {
-    let (nodes, broker) = (client.world.nodes, reading.broker);
+    let broker = reading.broker;
     let request =
         request(broker).with_max_wait_ms(wait_ms).with_isolation_level((!reading.shows_uncommitted).into());
     let max_bytes = client.random.pick(&[1, 700, MAX_BYTES, MAX_BYTES]);
     let position = position(partition.1, reading.to).with_partition_max_bytes(max_bytes);
 
-    let was_corrupt = nodes.node(broker).is_corrupt;
     let data = send_fetch(client, broker, request, partition.0, position).await?;
-    if was_corrupt || nodes.node(broker).is_corrupt {
-        return Err(ErrorCode::CORRUPT_MESSAGE);
-    }
-
     if data.error_code == ErrorCode::OFFSET_OUT_OF_RANGE.code() {
         let start = list_offset(client, broker, partition, Boundary::LogStart).await?;
         if start > reading.to {

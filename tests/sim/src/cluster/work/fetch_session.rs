@@ -80,9 +80,6 @@ async fn fetch(
 
     let response = client.call(broker, 16, &request).await?;
     check(response.error_code)?;
-    if world.nodes.node(broker).is_corrupt {
-        return Err(ErrorCode::CORRUPT_MESSAGE);
-    }
     (session.id, session.epoch, session.told) = (response.session_id, session.epoch + 1, positions.clone());
 
     let mut answered = Vec::new();
