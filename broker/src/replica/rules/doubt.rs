@@ -94,6 +94,10 @@ impl Replica {
                 || self.is_stepping_aside())
     }
 
+    pub(super) fn is_handing_over(&self, cluster: &dyn ClusterView) -> bool {
+        cluster.contact().is_leaving || self.is_stepping_aside()
+    }
+
     fn is_proposal_overdue(&self, cluster: &dyn ClusterView, now_ms: i64) -> bool {
         let Role::Leader(leadership) = &self.role else { return false };
         leadership.has_pending_isr() && now_ms - leadership.proposed_ms > cluster.contact().patience_ms

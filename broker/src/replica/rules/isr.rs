@@ -48,6 +48,8 @@ impl Replica {
     /// is stale.
     pub(super) fn follower_fetched(&mut self, fetch: FollowerFetch, step: &mut Step<'_>) {
         let Step { log, cluster, now_ms, effects } = step;
+        let is_member = self.isr.contains(&fetch.id);
+        let is_handing_over = !is_member && self.is_handing_over(*cluster);
         let Role::Leader(leadership) = &mut self.role else {
             // Nothing is committed during a recovery, but its followers may fetch.
             effects.is_rejected = !self.is_elected();
@@ -63,10 +65,13 @@ impl Replica {
 
         // This comes before the high watermark advances, which must already wait for a proposed member.
         let may_join = |id, epoch| cluster.may_join_isr(id, epoch);
-        let proposed = if !fetch.has_space && self.isr.contains(&fetch.id) {
+        let proposed = if !fetch.has_space && is_member {
             leadership.shrink(&self.isr, log.end, *now_ms, log.settings.replica_lag_max_ms)
         } else {
-            leadership.expand(&self.isr, fetch.id, &(log.start..self.high_watermark), may_join)
+            // A successor needs every acknowledged record, even if the high watermark is lower.
+            let required_end =
+                self.high_watermark.max(if is_handing_over { leadership.answered_end } else { 0 });
+            leadership.expand(&self.isr, fetch.id, &(log.start..required_end), may_join)
         };
         effects.propose = proposed.map(|isr| self.change_to(isr));
     }

@@ -96,23 +96,9 @@ impl World {
         }
 
         let (plan, ledger) = (&*Box::leak(Box::new(plan)), &*Box::leak(Box::new(RefCell::new(ledger))));
-        let nodes = Nodes::create(plan, ledger);
-
-        // A leader that has restarted cannot tell a follower that no tombstone has expired meanwhile.
-        let have_tombstones_expired = plan.settings["log.cleaner.delete.retention.ms"] < 86_400_000;
-        for topic in
-            plan.topics.iter().filter(|topic| topic.policy == Policy::Compact && have_tombstones_expired)
-        {
-            for (index, id) in
-                (0..topic.partitions).flat_map(|index| plan.brokers.iter().map(move |id| (index, *id)))
-            {
-                nodes.node(id).refetch.excuse(&name((topic.name, index)));
-            }
-        }
-
         Box::leak(Box::new(Self {
             plan,
-            nodes,
+            nodes: Nodes::create(plan, ledger),
             phase: Cell::new(Phase::Faults),
             idle_until: Cell::new(Instant::now()),
             numbered: RefCell::new(partitions.clone()),
