@@ -200,7 +200,7 @@ impl Lookup {
         }
     }
 
-    /// Searches by timestamp on a blocking thread. The search may read all batch headers of a segment, so it
+    /// Searches by timestamp on a blocking thread. The search may read a whole segment, so it
     /// does not hold the partition's lock throughout, and appends can continue.
     async fn search(
         &self,
@@ -231,7 +231,7 @@ impl Lookup {
         }
     }
 
-    /// A search reads only headers, so the check of a segment must tell which records are damaged.
+    /// A search also fails for records that it cannot decode, so a check of the segment must tell what is damaged.
     async fn search_failed(&self, partition: &Arc<Partition>, error: ReadError) -> ErrorCode {
         let suspect = match &error {
             ReadError::Damaged(offsets) => offsets.start,

@@ -70,9 +70,6 @@ pub(crate) struct PartitionState {
     pub(crate) flushed_at_ms: i64,
     /// How many times the log was emptied, or was truncated to repair a hole ([`repair`]).
     pub(crate) repairs: u32,
-    /// Compaction has removed no tombstone or transaction marker from this offset on. It is not stored, so it
-    /// begins at the log end.
-    pub(crate) tombstones_from: i64,
     /// A new high watermark to pass to the [`Partition::on_commit`] callback once the lock is released.
     unreported_commit: Option<i64>,
     activity: Activity,
@@ -207,7 +204,6 @@ impl Partition {
             is_marked_deleted: AtomicBool::new(false),
             logged_damage: AtomicI64::new(-1),
             state: Mutex::new(PartitionState {
-                tombstones_from: log.log_end_offset(),
                 log,
                 replica,
                 settings,

@@ -45,7 +45,7 @@ pub(crate) use doubt::{Contact, Timing};
 pub(crate) use isr::{CommittedIsr, IsrChange};
 pub(crate) use roles::Applied;
 pub(crate) use syncs::{NextSync, expiring_end};
-pub(crate) use tombstones::TOMBSTONES_FROM_TAG;
+pub(crate) use tombstones::{TOMBSTONES_FROM_TAG, Tombstones};
 
 /// A list of broker ids. Up to four are stored without an allocation.
 type Brokers = SmallVec<i32, 4>;
@@ -93,8 +93,6 @@ pub(crate) struct Replica {
     /// Whether this follower has caught up and rejoined the ISR after losing records. The flag is reset when
     /// `loss` is cleared.
     pub(crate) has_rejoined: bool,
-    /// Whether this follower began with an empty log, and has not caught up yet. See [`tombstones`].
-    pub(crate) is_new_copy: bool,
     damage: Option<Box<Damage>>,
     sync: SyncState,
 }
@@ -186,7 +184,6 @@ pub(crate) enum Input<'a> {
     Copied {
         leader_high_watermark: i64,
         expiring_end: Option<i64>,
-        was_empty: bool,
     },
     /// The follower has removed the end of its log, or all of it.
     Truncated {
@@ -282,7 +279,6 @@ impl Replica {
             is_copy: false,
             loss,
             has_rejoined: false,
-            is_new_copy: false,
             damage: None,
             sync: SyncState::default(),
         }
@@ -340,8 +336,7 @@ impl Replica {
             }
             Input::RecoveryCheck => self.recover(step),
 
-            Input::Copied { leader_high_watermark, expiring_end, was_empty } => {
-                self.is_new_copy = (was_empty || self.is_new_copy) && step.log.end < leader_high_watermark;
+            Input::Copied { leader_high_watermark, expiring_end } => {
                 self.sync.expires_before(expiring_end);
                 self.follow_high_watermark(leader_high_watermark, step);
             }

@@ -301,10 +301,6 @@ impl Cleaner {
 
         // A replicated offset of 0 keeps all tombstones and transaction markers.
         let replicated_offset = if self.is_isr_confirmed(claim) { claim.replicated_offset } else { 0 };
-        if let Ok(mut state) = partition.lock_unless_offline() {
-            let removed_to = replicated_offset.min(cleanable.first_uncleanable_offset);
-            state.tombstones_from = state.tombstones_from.max(removed_to);
-        }
 
         // Keep retention and directory moves from changing the files, and let the stall detector monitor the
         // work.

@@ -176,6 +176,7 @@ fn failed(ctx: &Context, moving: &Move, error: &MoveError) -> Result<(), String>
     match error {
         MoveError::Read(error) => {
             ctx.replicas.read_failed(&moving.partition, error);
+            tracing::error!("{}: the replica cannot be moved: {error}", moving.partition.name);
         }
         MoveError::Append(error) if error.code() != protocol::ErrorCode::KAFKA_STORAGE_ERROR => {
             tracing::error!("{}: the replica cannot be moved: {error}", moving.partition.name);

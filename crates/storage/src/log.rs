@@ -138,6 +138,8 @@ pub struct Log {
     /// The base offset of the segment with the first batch that the last cleaning has skipped. `i64::MAX` if
     /// there is none.
     skipped_from: i64,
+    /// See [`Log::tombstones_from`].
+    tombstones_from: i64,
     /// Time of the last append, or of the opening of the log.
     appended_ms: i64,
     recent: recent::Recent,

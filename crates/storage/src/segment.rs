@@ -25,6 +25,7 @@ use crate::dirs::VolumeSpace;
 use crate::error::{ReadError, StorageError};
 use crate::index::{OffsetIndex, TimeEntry, TimeIndex};
 use crate::names::{FileKind, FilePath};
+use crate::scan::{BatchScan, Depth, Step};
 use crate::segment_file::SegmentFile;
 use cold::Warm;
 use tail::Tail;
@@ -389,14 +390,22 @@ impl Segment {
     /// Removes the batch that contains `offset`, and all later ones. Returns the new log end offset, which is
     /// below `offset` if that was in the middle of a batch.
     pub(crate) fn truncate_to(&mut self, offset: i64) -> Result<i64, StorageError> {
-        if let Err(ReadError::Damaged(_)) = self.find(offset, i64::MAX, Scrutiny::Headers) {
-            return self.truncate_before_damage(offset);
-        }
-
-        let Some(found) = self.locate(offset)? else {
-            return Ok(offset);
+        let found = match self.find(offset, i64::MAX, Scrutiny::Headers) {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(offset),
+            Err(ReadError::Io(error)) => return Err(error),
+            Err(_) => return self.truncate_before_damage(offset),
         };
-        let cut = found.base_offset.min(offset);
+
+        // The batch's own header gives the new end, so it must be intact.
+        let is_found = |header: &BatchHeader| {
+            found.base_offset
+                == if header.magic < batch::MAGIC { header.last_offset() } else { header.base_offset }
+        };
+        let cut = match BatchScan::new(&*self.file()?, found.position, found.end, Depth::Checked).step() {
+            Ok(Step::Batch(header)) if is_found(&header) => header.base_offset.min(offset),
+            _ => return self.truncate_before_damage(offset),
+        };
         self.cut(found.position, cut)?;
         Ok(cut)
     }

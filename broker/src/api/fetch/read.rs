@@ -58,7 +58,7 @@ pub(crate) struct ReadResult {
     pub(crate) is_throttled: bool,
     /// The replica from which the consumer should read instead.
     pub(crate) preferred: Option<i32>,
-    /// [`PartitionState::tombstones_from`], for a follower that catches up with a compacted log.
+    /// [`storage::Log::tombstones_from`], for a follower that gets records of a log that is or was compacted.
     pub(crate) tombstones_from: Option<i64>,
     /// The aborted transactions in the range. Set only for read_committed.
     pub(crate) aborted: Option<Vec<AbortedTxn>>,
@@ -403,9 +403,8 @@ fn read_one(
             return Ok(result);
         }
 
-        let is_catching_up = request.fetch_offset < result.high_watermark;
-        result.tombstones_from =
-            (state.settings.log.cleanup_compact && is_catching_up).then_some(state.tombstones_from);
+        let is_compacted = |from: &i64| slice.len > 0 && (*from > 0 || state.settings.log.cleanup_compact);
+        result.tombstones_from = Some(state.log.tombstones_from()).filter(is_compacted);
     }
 
     result.behind = is_behind(&state, request, limits, &slice, result.log_start);

@@ -80,8 +80,6 @@ impl Partition {
             deleted_files.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
 
-        let was_empty = state.log.log_start_offset() == state.log.log_end_offset();
-
         // Append the records. If they need a sync, the fetcher does not acknowledge them to the leader until
         // the sync has finished.
         if !records.is_empty() {
@@ -90,9 +88,6 @@ impl Partition {
             let write = || append_copied(&mut state.log, records, now_ms);
             let info = self.shared.stall_detector.write_inside(self.log_dir(), write)?;
             self.flush_rolled(info.rolled_at);
-            if state.is_new_copy || was_empty && info.last_offset < leader.high_watermark {
-                state.tombstones_from = info.last_offset + 1;
-            }
 
             // This counter may be updated only under the partition's lock.
             self.traffic.add_locked(Flow::ReplicationBytesIn, records.len() as u64);
@@ -103,10 +98,7 @@ impl Partition {
 
         let expiring_end =
             state.settings.log.cleanup_compact.then(|| expiring_end(records, now_ms)).flatten();
-        self.step(
-            state,
-            Input::Copied { leader_high_watermark: leader.high_watermark, expiring_end, was_empty },
-        );
+        self.step(state, Input::Copied { leader_high_watermark: leader.high_watermark, expiring_end });
 
         // Pass the high watermark to the log even if it has not changed. `append_copied` may have restarted
         // an empty log at a lower offset, which also lowers the high watermark that the log stores.

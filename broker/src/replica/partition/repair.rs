@@ -77,6 +77,25 @@ impl Partition {
         }
     }
 
+    /// Begins a new copy of a compacted log, whose leader has these offsets.
+    pub(crate) fn start_again(
+        &self,
+        state: &mut PartitionState,
+        log_start: i64,
+        tombstones_from: i64,
+    ) -> Result<(), StorageError> {
+        if state.log.log_start_offset() < state.log.log_end_offset() {
+            tracing::warn!(
+                "{}: the leader may have removed tombstones that this replica has not seen",
+                self.name
+            );
+            self.repair(state, Repair::Truncate(Truncation::FullyAndStartAt(log_start)))?;
+        }
+        self.shared
+            .stall_detector
+            .write_inside(self.log_dir(), || state.log.set_tombstones_from(tombstones_from))
+    }
+
     /// Saves a backup of the records that a repair is about to truncate, in case no other replica has them.
     ///
     /// The follower expects to fetch these records again from the leader, but it cannot tell from a fetch

@@ -67,6 +67,11 @@ impl Replica {
     }
 
     pub(super) fn record_damage(&mut self, offsets: Range<i64>, step: &mut Step<'_>) {
+        // Deleted records stay in their segment for a while, and a repair would not remove them.
+        if offsets.end <= step.log.start {
+            return;
+        }
+
         let places = &mut self.damage.get_or_insert_default().places;
         match places.iter_mut().find(|place| place.overlaps(&offsets)) {
             Some(known) => _ = known.given_up_ms.take_if(|at_ms| step.now_ms - *at_ms >= RETRY_MS),

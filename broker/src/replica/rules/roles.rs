@@ -192,10 +192,7 @@ impl Replica {
 
     /// Records whether a reassignment is adding this replica, and is still copying to it.
     fn track_reassignment(&mut self, registration: &PartitionRegistration) {
-        // A leader keeps tombstones only for its assigned replicas, so an earlier copy cannot go on.
-        let is_being_added = registration.adding_replicas.contains(&self.me);
-        self.is_new_copy &= self.is_being_added || !is_being_added;
-        self.is_being_added = is_being_added;
+        self.is_being_added = registration.adding_replicas.contains(&self.me);
 
         let is_reassigned =
             !registration.adding_replicas.is_empty() || !registration.removing_replicas.is_empty();

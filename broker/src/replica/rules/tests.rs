@@ -215,14 +215,9 @@ impl World {
 
     fn copy(&mut self, args: &Args<'_>) -> Vec<String> {
         self.epoch_start = if args.plain.contains(&"new-epoch") { self.end } else { self.epoch_start };
-        let was_empty = self.end == 0;
         self.end = args.number("end", self.end);
         let expiring_end = args.plain.contains(&"expiring").then_some(self.end);
-        self.step(Input::Copied {
-            leader_high_watermark: args.number("high-watermark", 0),
-            expiring_end,
-            was_empty,
-        })
+        self.step(Input::Copied { leader_high_watermark: args.number("high-watermark", 0), expiring_end })
     }
 
     /// A reader finds a damaged batch of one record.
@@ -233,15 +228,17 @@ impl World {
         lines
     }
 
-    /// The leader's next batch comes after a gap, and the follower's last one is some hours old.
+    /// The leader's next batch comes after a gap. The follower's last one is some hours old.
     fn skip(&self, args: &Args<'_>) -> Vec<String> {
         let mut batch = BatchBuilder::new(self.end + args.number("gap", 1));
         batch.push_pair(0, Some(b"key"), Some(b"value"));
-        let age_ms = || Some(args.number("hours", 0) * 3_600_000);
-        let tombstones_from = args.named.get("tombstones-from").map(|offset| offset.parse().unwrap());
-        let must_restart =
-            self.replica.may_miss_tombstone(&batch.build(), tombstones_from, &self.log(), age_ms);
-        vec![if must_restart { "copy the whole log again" } else { "append" }.to_owned()]
+        let (own, age_ms) = (args.number("own", 0), || Some(args.number("hours", 0) * 3_600_000));
+
+        let tombstones = match args.number("tombstones-from", -1) {
+            -1 => Tombstones::estimate(own, (&batch.build(), 50), &self.log(), age_ms),
+            of_leader => Tombstones::compare(own, of_leader, &self.log()),
+        };
+        vec![format!("tombstones: {tombstones:?}")]
     }
 
     fn report(&mut self, args: &Args<'_>) -> Vec<String> {

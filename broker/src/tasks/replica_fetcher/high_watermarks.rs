@@ -215,6 +215,6 @@ fn follow_high_watermark(partition: &Partition, position: &Position, data: &Part
     // Cap the high watermark at the requested offset. The leader has checked for divergence only below that
     // offset.
     let leader_high_watermark = data.high_watermark.min(position.offset);
-    partition.step(&mut state, Input::Copied { leader_high_watermark, expiring_end: None, was_empty: false });
+    partition.step(&mut state, Input::Copied { leader_high_watermark, expiring_end: None });
     data.high_watermark >= position.offset
 }

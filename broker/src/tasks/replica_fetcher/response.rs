@@ -14,7 +14,7 @@ use crate::clock;
 use crate::context::Context;
 use crate::replica::followed_leader::divergence_offset;
 use crate::replica::partition::{LeaderOffsets, Locked, Partition, PartitionState, Repair, Truncation};
-use crate::replica::rules::{Input, TOMBSTONES_FROM_TAG};
+use crate::replica::rules::{Input, TOMBSTONES_FROM_TAG, Tombstones};
 
 /// The next step for the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -237,19 +237,26 @@ fn append_or_restart(
     mut state: Locked<'_>,
     data: &PartitionData,
 ) -> FetcherStep {
-    let records = data.records.as_deref().unwrap_or_default();
+    let Some(records) = data.records.as_deref().filter(|records| !records.is_empty()) else {
+        return append(ctx, partition, state, data);
+    };
+
+    let (own, log) = (state.log.tombstones_from(), state.view());
     let field = data.unknown_tagged_fields.get(&TOMBSTONES_FROM_TAG.cast_signed());
-    let tombstones_from = field.and_then(|bytes| bytes.first_chunk().copied()).map(i64::from_be_bytes);
     let age_ms = || state.log.newest_age_ms(clock::now_ms());
-    if !state.may_miss_tombstone(records, tombstones_from, &state.view(), age_ms) {
+    let tombstones = match field.and_then(|bytes| bytes.first_chunk()) {
+        Some(of_leader) => Tombstones::compare(own, i64::from_be_bytes(*of_leader), &log),
+        None => Tombstones::estimate(own, (records, data.high_watermark), &log, age_ms),
+    };
+    let Tombstones::StartAgain(offset) = tombstones else { return append(ctx, partition, state, data) };
+
+    let was_empty = log.start == log.end;
+    state.expect_syncs();
+    let started = partition.start_again(&mut state, data.log_start_offset, offset);
+    if was_empty && started.is_ok() {
         return append(ctx, partition, state, data);
     }
-
-    tracing::warn!(
-        "{}: the leader may have removed tombstones that this replica has not seen",
-        partition.name
-    );
-    repair(ctx, partition, &mut state, Repair::Truncate(Truncation::FullyAndStartAt(data.log_start_offset)))
+    after_truncation(ctx, partition, started)
 }
 
 fn append(

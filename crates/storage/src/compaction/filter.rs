@@ -259,7 +259,7 @@ impl Rules<'_> {
 
     /// Whether the tombstones or the marker in this batch may be removed. The batch's delete horizon must
     /// have passed, and every replica must have fetched the batch.
-    fn is_expired(&self, header: &BatchHeader) -> bool {
+    pub(super) fn is_expired(&self, header: &BatchHeader) -> bool {
         // If a test has advanced the clock since the delete horizon was set, the horizon is reached that much
         // earlier.
         let older_by =

@@ -62,6 +62,8 @@ pub(crate) struct CleanedGroup {
     pub(crate) has_txn_index: bool,
     /// The offset of the last transaction marker that the cleaning removed.
     pub(crate) last_removed_marker: Option<i64>,
+    /// The offset after the last batch that has lost an expired tombstone or marker, or 0.
+    pub(crate) tombstones_from: i64,
     pub(crate) records_removed: u64,
 }
 
@@ -257,6 +259,7 @@ impl Cleaning<'_> {
         let mut changed = sources.len() > 1;
         let mut modified = None;
         let mut last_removed_marker = None;
+        let mut tombstones_from = 0;
         let mut records_removed = 0;
         for source in &sources {
             let mut failed = None;
@@ -275,6 +278,9 @@ impl Cleaning<'_> {
 
                 // Keep track of what was removed.
                 let records_left = left.map_or(0, |left| left.records_count);
+                if records_left < header.records_count && rules.is_expired(header) {
+                    tombstones_from = header.next_offset();
+                }
                 if !header.is_control() {
                     records_removed +=
                         u64::try_from(header.records_count.saturating_sub(records_left)).unwrap_or(0);
@@ -312,6 +318,7 @@ impl Cleaning<'_> {
             gap,
             has_txn_index,
             last_removed_marker,
+            tombstones_from,
             records_removed,
         }))
     }

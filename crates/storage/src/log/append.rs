@@ -235,6 +235,11 @@ impl Log {
             rolled_at = Some(summary.first_offset);
         }
 
+        // No page is evicted within the millisecond of its last write, so a busy log rarely asks.
+        if now_ms != self.appended_ms && self.active().is_end_cold() {
+            self.recent.reloading(self.log_end_offset);
+        }
+
         let Log { segments, config, .. } = self;
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.append(config, records, summary.max_timestamp)?;

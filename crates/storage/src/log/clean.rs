@@ -32,7 +32,11 @@ pub fn clean<G: DerefMut<Target = Log>>(
     mut on_replaced: impl FnMut(PendingDeletion),
 ) -> Result<Cleaned, CleanError> {
     let job = lock().prepare_cleaning(cleanable)?;
-    let manifest = lock().manifest();
+    let (manifest, known) = {
+        let mut log = lock();
+        (log.manifest(), log.tombstones_from)
+    };
+    manifest.update(|entries| _ = entries.tombstones_from.get_or_insert(known))?;
     let mut cleaning = job.start(args)?;
     let (mut bytes_before, mut bytes_after, mut records_removed) = (0, 0, 0);
 
@@ -40,7 +44,10 @@ pub fn clean<G: DerefMut<Target = Log>>(
         // Cleaning may leave an offset gap between this segment and the next. Record the gap in the manifest
         // before the swap begins, or recovery would mistake it for lost records.
         let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
-            manifest.update(|entries| entries.add_gap(&group.gap))?;
+            manifest.update(|entries| {
+                entries.add_gap(&group.gap);
+                entries.tombstones_from = entries.tombstones_from.max(Some(group.tombstones_from));
+            })?;
             lock().begin_swap(&group)
         });
         if let Err(e) = begun {
@@ -117,6 +124,21 @@ impl Log {
     /// next process applies the later keys to that batch before it lets their tombstones expire.
     pub fn clean_offset(&self) -> i64 {
         self.clean_offset.min(self.skipped_from)
+    }
+
+    /// The log has every tombstone and transaction marker from this offset on. Earlier ones may have expired, and
+    /// the records that they delete are gone too.
+    pub fn tombstones_from(&self) -> i64 {
+        self.tombstones_from
+    }
+
+    /// Takes over [`Log::tombstones_from`] of the log that this one copies, and syncs it if it differs.
+    pub fn set_tombstones_from(&mut self, offset: i64) -> Result<(), StorageError> {
+        if offset != self.tombstones_from {
+            self.manifest().update(|entries| entries.tombstones_from = Some(offset))?;
+            self.tombstones_from = offset;
+        }
+        Ok(())
     }
 
     /// Sets the offset where the next cleaning begins.
@@ -249,6 +271,7 @@ impl Log {
     pub(crate) fn begin_swap(&mut self, group: &CleanedGroup) -> Result<(), CleanError> {
         self.index_range_of(group)?;
         self.swapping = group.base_offset();
+        self.tombstones_from = self.tombstones_from.max(group.tombstones_from);
         let renamed = rename_all(&swap::begin(&group.dir, group.base_offset()))?;
 
         // Fail unless the cleaned `.log` file was renamed. If the log's directory has been renamed in the

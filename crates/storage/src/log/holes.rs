@@ -12,7 +12,7 @@ use super::manifest::Entries;
 use crate::error::StorageError;
 use crate::index::OffsetIndex;
 use crate::names::FileKind;
-use crate::scan::{BatchScan, Depth, Step};
+use crate::scan::{BatchScan, Depth, Step, good_at};
 use crate::segment::Segment;
 
 /// The end of a segment.
@@ -32,8 +32,6 @@ pub(super) enum GapKind {
     Expected,
     /// The last writes to the segment before the gap never reached the disk. The log is truncated at the gap.
     LostWrite,
-    /// The oldest segments were emptied externally, for example to free disk space.
-    Emptied,
     /// Records were lost from the middle of the log.
     Hole,
 }
@@ -41,8 +39,6 @@ pub(super) enum GapKind {
 /// A range of offsets between two segments that neither of them contains.
 pub(super) struct Gap {
     pub(super) offsets: Range<i64>,
-    /// Whether all segments before the gap are empty.
-    pub(super) is_at_start: bool,
     /// Whether leftover temporary files show that the cleaner had worked on the segment before the gap. The
     /// cleaner only works on synced segments, so such a gap cannot come from a write that never reached the
     /// disk.
@@ -56,7 +52,6 @@ pub(super) fn classify(gap: &Gap, manifest: Option<&Entries>, synced_to: i64) ->
     match manifest {
         Some(manifest) if manifest.has_gap(&gap.offsets) => GapKind::Expected,
         None if is_synced => GapKind::Expected,
-        Some(_) if is_synced && gap.is_at_start => GapKind::Emptied,
         Some(_) if gap.offsets.start >= synced_to && !gap.is_cleaned => GapKind::LostWrite,
         _ => GapKind::Hole,
     }
@@ -74,8 +69,9 @@ pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
     args.recovery_point.max(args.clean_offset).max(manifest.map_or(0, |manifest| manifest.synced_to))
 }
 
-/// Finds the end of a segment, or returns `None` if it does not end with a complete batch.
-pub(super) fn end_of(segment: &Segment) -> Result<Option<End>, StorageError> {
+/// Finds the end of a segment, or returns `None` if it does not end with a complete batch. If it ends
+/// elsewhere than at `expected_end`, that batch must be intact too.
+pub(super) fn end_of(segment: &Segment, expected_end: Option<i64>) -> Result<Option<End>, StorageError> {
     if segment.size() == 0 {
         return Ok(Some(End { next_offset: segment.base_offset(), epoch: -1 }));
     }
@@ -84,17 +80,21 @@ pub(super) fn end_of(segment: &Segment) -> Result<Option<End>, StorageError> {
     let entry = OffsetIndex::last_on_disk(&segment.path(FileKind::Index));
     let entry = entry.map_err(segment.failed("read", FileKind::Index))?.flatten();
     if let Some(position) = entry.map(|entry| u64::from(entry.position)).filter(|at| *at < segment.size())
-        && let Some(end) = end_from(segment, position)?
+        && let Some(end) = end_from(segment, position, expected_end)?
     {
         return Ok(Some(end));
     }
 
     // There is no usable index entry, so read all headers.
-    end_from(segment, 0)
+    end_from(segment, 0, expected_end)
 }
 
 /// Reads the batch headers from `position` to the end. Returns `None` if one is invalid or out of order.
-fn end_from(segment: &Segment, position: u64) -> Result<Option<End>, StorageError> {
+fn end_from(
+    segment: &Segment,
+    mut position: u64,
+    expected_end: Option<i64>,
+) -> Result<Option<End>, StorageError> {
     let file = segment.file()?;
     let mut scan = BatchScan::new(&file, position, segment.size(), Depth::Header);
     let mut end = End { next_offset: segment.base_offset(), epoch: -1 };
@@ -102,8 +102,15 @@ fn end_from(segment: &Segment, position: u64) -> Result<Option<End>, StorageErro
         match scan.step().map_err(segment.failed("read", FileKind::Log))? {
             Step::Batch(header) if header.base_offset >= end.next_offset => {
                 end = End { next_offset: header.next_offset(), epoch: header.partition_leader_epoch };
+                position = scan.position();
             }
-            Step::End => return Ok(Some(end)),
+            Step::End if expected_end.is_none_or(|expected| expected == end.next_offset) => {
+                return Ok(Some(end));
+            }
+            Step::End => {
+                let is_intact = good_at(&file, position, segment.size());
+                return Ok(is_intact.map_err(segment.failed("read", FileKind::Log))?.then_some(end));
+            }
             _ => return Ok(None),
         }
     }

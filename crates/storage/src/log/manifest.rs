@@ -7,6 +7,7 @@
 //! gap -1 400            the segments below this offset are deleted (written only by earlier releases)
 //! segment 420 9000 68   a base offset, with the sizes of its .log and .txnindex
 //! missing 650 700       records in this range were lost, and the replica has not caught up since
+//! tombstones 400        compaction may have removed tombstones and transaction markers below this offset
 //! crc 3735928559        CRC32C of everything above
 //! ```
 //!
@@ -51,6 +52,8 @@ pub(super) struct Entries {
     pub(super) segments: BTreeMap<i64, [u64; 2]>,
     /// The range of offsets in which records were lost, if any. See [`super::missing`].
     pub(super) missing: Option<Range<i64>>,
+    /// [`Log::tombstones_from`], from the first compaction on.
+    pub(super) tombstones_from: Option<i64>,
 }
 
 impl Entries {
@@ -86,6 +89,7 @@ impl Entries {
                     entries.segments.insert(base_offset, [log, txn_index].map(i64::cast_unsigned));
                 }
                 ("missing", &[start, end]) => entries.missing = Some(start..end),
+                ("tombstones", &[offset]) => entries.tombstones_from = Some(offset),
                 _ => return None,
             }
         }
@@ -98,6 +102,7 @@ impl Entries {
         body.extend(self.gaps.iter().map(|(end, start)| format!("gap {start} {end}\n")));
         body.extend(self.segments.iter().map(|(base, [log, txn])| format!("segment {base} {log} {txn}\n")));
         body.extend(self.missing.iter().map(|range| format!("missing {} {}\n", range.start, range.end)));
+        body.extend(self.tombstones_from.map(|offset| format!("tombstones {offset}\n")));
         own_file::encode(&body)
     }
 
@@ -279,8 +284,11 @@ mod tests {
         let mut entries = Entries { synced_to: 900, missing: Some(650..700), ..Entries::default() };
         entries.add_gap(&(410..420));
         entries.segments.insert(420, [9000, 68]);
+        entries.tombstones_from = Some(400);
         let text = entries.encode();
-        assert!(text.starts_with("0\nsynced 900\ngap 410 420\nsegment 420 9000 68\nmissing 650 700\ncrc "));
+        assert!(text.starts_with(
+            "0\nsynced 900\ngap 410 420\nsegment 420 9000 68\nmissing 650 700\ntombstones 400\n"
+        ));
         assert_eq!(Entries::parse(&text), Some(entries));
         for at in 0..text.len() - 1 {
             assert_eq!(Entries::parse(&text[..at]), None, "cut at {at}");

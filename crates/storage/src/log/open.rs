@@ -249,6 +249,12 @@ impl Opening {
             // same key.
             clean_offset: if is_intact { args.clean_offset } else { 0 },
             skipped_from: i64::MAX,
+            // Another program may have removed tombstones from all that it has compacted.
+            tombstones_from: self
+                .found
+                .as_ref()
+                .and_then(|entries| entries.tombstones_from)
+                .unwrap_or(args.clean_offset),
             appended_ms: args.now_ms,
             recent: Recent::default(),
             swapping: -1,
@@ -289,7 +295,7 @@ impl Opening {
                 continue;
             }
 
-            let end = holes::end_of(&self.segments[at])?.filter(|end| end.next_offset <= limit);
+            let end = holes::end_of(&self.segments[at], Some(limit))?.filter(|end| end.next_offset <= limit);
             self.segments[at].release()?;
             self.ends.extend(end);
 
@@ -304,20 +310,13 @@ impl Opening {
 
     /// Handles a gap in the offsets after the segment at index `at`.
     fn check_gap(&mut self, at: usize, offsets: Range<i64>) -> Result<(), StorageError> {
-        let gap = Gap {
-            offsets,
-            is_at_start: self.segments[..=at].iter().all(|segment| segment.size() == 0),
-            is_cleaned: self.cleaned_to >= Some(self.segments[at].base_offset()),
-        };
+        let gap = Gap { offsets, is_cleaned: self.cleaned_to >= Some(self.segments[at].base_offset()) };
         let Range { start: first_offset, end: next_offset } = gap.offsets;
         let log = self.dir.display();
 
         match holes::classify(&gap, self.found.as_ref(), self.synced_to) {
             GapKind::Expected => {}
             GapKind::LostWrite => return self.end_log_with(at, first_offset),
-            GapKind::Emptied => {
-                tracing::warn!(%log, first_offset, next_offset, "an old segment was emptied, so its records are gone");
-            }
             GapKind::Hole => {
                 tracing::error!(%log, first_offset, next_offset, "records are missing: a segment is truncated or missing");
                 self.remember_missing(gap.offsets.clone())?;
@@ -340,7 +339,7 @@ impl Opening {
         if self.scanned_from.is_none()
             && let Some(active) = self.segments.last()
         {
-            self.ends.extend(holes::end_of(active)?);
+            self.ends.extend(holes::end_of(active, None)?);
         }
 
         // Spot-check the leader epoch checkpoint against the last batch of each segment.
@@ -383,10 +382,11 @@ impl Opening {
         let is_contiguous = self.drop_stray_segments()?;
         let Some(active) = self.segments.last_mut() else { return Ok(self.args.log_start_offset) };
 
-        // After a clean shutdown, the last batch headers normally give the end without a scan.
+        // After a clean shutdown, the last batch headers normally give the end without a scan. Any checkpoint
+        // must agree.
         let may_skip_scan = self.args.clean_shutdown && is_contiguous && !self.validates_all;
         let known_end = if may_skip_scan { active.next_offset()? } else { None };
-        let known_end = known_end.filter(|end| !(1..*end).contains(&self.args.recovery_point));
+        let known_end = known_end.filter(|end| [0, *end].contains(&self.args.recovery_point));
 
         // Choose the first segment to recover. After a clean shutdown, it is the last segment. If the last
         // two segments may overlap, recover at least those two.

@@ -29,7 +29,7 @@ pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> 
     let mut furthest = (i64::MIN, 0);
 
     for at in 0..segments.len().saturating_sub(1) {
-        let end = holes::end_of(&segments[at]);
+        let end = holes::end_of(&segments[at], None);
         segments[at].release()?;
         // An unreadable segment is skipped here. Recovery will report it.
         let Ok(Some(end)) = end else { continue };

@@ -262,11 +262,13 @@ impl Log {
         self.restore_producers(self.log_end_offset, self.appended_ms)
     }
 
-    /// Takes over the producer state of `from`, another log with the same records.
+    /// Takes over the producer state and [`Log::tombstones_from`] of `from`, another log with the same records.
     ///
     /// That state is more complete than what this log could rebuild from its batches. It has the last batches
     /// of each producer, and it includes producers whose records have been deleted.
     pub fn take_producers(&mut self, from: &mut Log) -> Result<(), StorageError> {
+        self.set_tombstones_from(from.tombstones_from)?;
+
         let end = self.log_end_offset;
         if end > self.log_start_offset {
             let path = self.dir.join(FileKind::Snapshot.name(end));

@@ -47,17 +47,18 @@ impl Log {
             return self.read(offset, max_bytes, upper_bound, min_one_batch);
         }
 
-        if !self.recent.is_recent(offset, now_ms) {
-            // The kernel's read-ahead may reach the recent batches.
-            self.recent.reloading(self.log_end_offset);
-        } else if !self.recent.may_be_reloaded(offset) {
-            let (slice, _) = self.slice(offset, max_bytes, upper_bound, min_one_batch, Scrutiny::None)?;
-            if ColdPart::of_records(&slice.segment, slice.position..slice.position + slice.len as u64)
-                .is_none()
-            {
-                return Ok(slice);
+        // Reading from the disk can also load later batches, through the kernel's read-ahead.
+        let is_cached = |slice: &LogSlice| {
+            ColdPart::of_records(&slice.segment, slice.position..slice.position + slice.len as u64).is_none()
+        };
+        let recent = self.recent.is_recent(offset, now_ms);
+        match recent.then(|| self.slice(offset, max_bytes, upper_bound, min_one_batch, Scrutiny::None)) {
+            Some(Ok((slice, _))) if is_cached(&slice) => {
+                if !self.recent.may_be_reloaded(offset) {
+                    return Ok(slice);
+                }
             }
-            self.recent.reloading(self.log_end_offset);
+            _ => self.recent.reloading(self.log_end_offset),
         }
         self.read(offset, max_bytes, upper_bound, min_one_batch)
     }
@@ -170,7 +171,15 @@ impl Log {
 
     /// Calls [`Segment::find`] on the segment at index `at`.
     pub(super) fn find_in(&self, at: usize, offset: i64) -> Result<Option<Found>, ReadError> {
-        self.opened(at).find(offset, self.segment_end_offset(at), Scrutiny::Headers)
+        self.scanned(at).find(offset, self.segment_end_offset(at), Scrutiny::Headers)
+    }
+
+    /// Like [`Log::opened`], for a reader that does not ask first whether it will read from the disk.
+    pub(super) fn scanned(&self, at: usize) -> &Segment {
+        if at + 1 == self.segments.len() {
+            self.recent.reloading(self.log_end_offset);
+        }
+        self.opened(at)
     }
 
     /// Returns the segment at index `at` for a read. If it is a sealed segment, notes that the next
@@ -225,6 +234,9 @@ impl Log {
     /// Closes the files and frees the indexes of all segments. The next use opens them again.
     pub fn release(&mut self) -> Result<(), StorageError> {
         self.release_sealed()?;
+
+        // Loading the indexes again will read the last batches.
+        self.recent.reloading(self.log_end_offset);
 
         // Write the active segment's final index entries now, before its indexes are freed. A later roll or
         // close would not reload the indexes to write those entries.

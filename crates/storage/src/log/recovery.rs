@@ -118,8 +118,9 @@ impl SyncedStart {
                 break;
             }
 
-            // The producer state is rebuilt from the transaction markers, so they are validated in full.
-            if header.is_control() && !matches!(scan.check_last()?, Step::Batch(_)) {
+            // The state of transactions is rebuilt from their batches and markers, so those are validated in full.
+            let is_in_transaction = header.is_control() || header.is_transactional();
+            if is_in_transaction && !matches!(scan.check_last()?, Step::Batch(_)) {
                 break;
             }
 

@@ -207,7 +207,7 @@ impl Log {
         skip_below_start: bool,
     ) -> Result<SearchRange, ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
-        let segment = self.opened(at);
+        let segment = self.scanned(at);
         let first_offset = if skip_below_start { self.log_start_offset } else { segment.base_offset() };
 
         // Start where the time index points, but not before the first wanted offset.
@@ -240,7 +240,7 @@ impl SearchRange {
         let failed = || StorageError::of("read", &self.path);
         let corrupt = |position| ReadError::Corrupt { base_offset: self.file.base_offset(), position };
 
-        let mut scan = BatchScan::new(&self.file, self.start, self.end, Depth::Header);
+        let mut scan = BatchScan::new(&self.file, self.start, self.end, Depth::Checksum);
         loop {
             let header = match scan.step().map_err(failed())? {
                 Step::Batch(header) => header,
@@ -257,7 +257,6 @@ impl SearchRange {
             }
 
             let bytes = self.file.read_bytes(scan.position(), header.size()).map_err(failed())?;
-            protocol::batch::verify_crc(&bytes).map_err(|_| corrupt(scan.position()))?;
             match first_record(&header, &bytes, |offset, at| at >= timestamp && offset >= self.first_offset) {
                 Ok(None) => {}
                 Ok(found) => return Ok(found),

@@ -20,12 +20,12 @@ pub(crate) fn sync_logs(dir: &Path, file: &File) -> Result<(), StorageError> {
     syncfs(file).map_err(|e| StorageError::of("sync", dir)(e.into()))
 }
 
-/// Whether the byte at `position` can be read without waiting for the disk. Returns true if the file system
+/// Whether the byte at `position` exists, and can be read without waiting for the disk. Returns true if the file system
 /// does not support this test.
 #[inline]
 pub(crate) fn is_cached(file: BorrowedFd<'_>, position: u64) -> bool {
     let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT);
-    !matches!(read, Err(Errno::AGAIN))
+    !matches!(read, Ok(0) | Err(Errno::AGAIN))
 }
 
 /// Reads a range of a file into the page cache without copying it, and returns the number of bytes. Unlike

@@ -33,6 +33,12 @@ impl Warm {
 }
 
 impl Segment {
+    /// Whether an append would make the kernel read the last page of the file from the disk.
+    pub(crate) fn is_end_cold(&self) -> bool {
+        let last = self.size.saturating_sub(1)..self.size;
+        self.file().is_ok_and(|file| ColdPart::of_records(&file, last).is_some())
+    }
+
     /// The index files, if a lookup would have to read them from the disk.
     pub(crate) fn cold_indexes(&self) -> Option<ColdPart> {
         if self.lazy.lock().indexes.is_some() { None } else { self.cold_index_files() }

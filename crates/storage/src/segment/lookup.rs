@@ -20,8 +20,7 @@ pub(crate) struct Found {
     /// Position after its last byte.
     pub(crate) end: u64,
     /// The batch's first offset. For a compressed wrapper message of format 0 or 1, the header only gives the
-    /// last offset, and that is stored here instead. [`Segment::locate`] always returns the real first
-    /// offset.
+    /// last offset, and that is stored here instead.
     pub(crate) base_offset: i64,
 }
 
@@ -346,10 +345,11 @@ impl Segment {
         false
     }
 
-    /// Rebuilds both indexes from the batches.
+    /// Rebuilds both indexes from the intact batches. The log may be what is damaged, and a wrong timestamp would
+    /// mislead retention.
     fn rebuild(&self, lazy: &mut Lazy, why: &'static str) -> Result<(), ReadError> {
         tracing::warn!(index = %self.path(FileKind::Index).display(), why, "rebuilding the indexes of a segment");
-        Ok(self.write_new_indexes(lazy)?)
+        Ok(self.write_new_indexes(lazy, Scrutiny::Full)?)
     }
 
     /// Writes the indexes of a sealed segment that has no offset index, and closes its files.
@@ -359,13 +359,13 @@ impl Segment {
         }
 
         let mut lazy = std::mem::take(self.lazy.get_mut());
-        let result = self.write_new_indexes(&mut lazy);
+        let result = self.write_new_indexes(&mut lazy, Scrutiny::Headers);
         *self.lazy.get_mut() = lazy;
         result?;
         self.release()
     }
 
-    fn write_new_indexes(&self, lazy: &mut Lazy) -> Result<(), StorageError> {
+    fn write_new_indexes(&self, lazy: &mut Lazy, scrutiny: Scrutiny) -> Result<(), StorageError> {
         let file = self.file_in(lazy)?;
         let mut indexes = Indexes::create(|kind| self.shared_path(kind))?;
         let mut largest = Largest { timestamp: -1, offset: self.base_offset };
@@ -373,7 +373,9 @@ impl Segment {
         let mut walk = self.walk(&file, 0, Some(self.base_offset), i64::MAX);
         let failed = || self.failed("read", FileKind::Log);
         while let Some(batch) = walk.step().map_err(failed())? {
-            indexes.record(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
+            if scrutiny != Scrutiny::Full || good_at(&file, batch.position, batch.end).map_err(failed())? {
+                indexes.record(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
+            }
         }
 
         indexes.complete(self.base_offset, largest)?;
@@ -435,7 +437,7 @@ impl Segment {
         }
 
         let mut lazy = std::mem::take(self.lazy.get_mut());
-        let result = self.write_new_indexes(&mut lazy);
+        let result = self.write_new_indexes(&mut lazy, Scrutiny::Headers);
         *self.lazy.get_mut() = lazy;
         result
     }
@@ -464,19 +466,6 @@ impl Segment {
         Ok(self.lazy.get_mut().indexes.as_ref().is_some_and(|indexes| {
             indexes.offsets.len() >= bytes / 8 || indexes.times.len() + 1 >= bytes / 12
         }))
-    }
-
-    /// Like [`Segment::find`], with two differences. Damage is reported as an IO error, and the base offset
-    /// is the real one even for a compressed wrapper message of format 0 or 1.
-    pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
-        let Some(found) =
-            self.find(offset, i64::MAX, Scrutiny::Headers).map_err(|e| self.as_storage_error(e))?
-        else {
-            return Ok(None);
-        };
-        let exact = self.file()?.header_at(found.position, found.end);
-        let exact = exact.map_err(self.failed("read", FileKind::Log))?;
-        Ok(Some(exact.map_or(found, |header| Found { base_offset: header.base_offset, ..found })))
     }
 
     /// Like [`StorageError::of`], for a file of this segment. The path is built only if there is an error,

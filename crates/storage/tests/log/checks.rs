@@ -7,11 +7,11 @@ use std::path::Path;
 
 use minikafka_storage::dirs::{CheckState, LogDir};
 use minikafka_storage::names::{FileKind, SKIP_DAMAGE_FILE};
-use minikafka_storage::{Log, OpenArgs, ReadError, TopicPartition};
+use minikafka_storage::{Log, LogConfig, OpenArgs, ReadError, TopicPartition};
 use protocol::batch::batches;
 
 use super::whole::{config, follow, path, size, stopped, written};
-use super::{NOW, open, read_all, temp_dir};
+use super::{NOW, append, open, read_all, temp_dir};
 
 /// Flips a bit in the batch of this offset. The same call undoes it.
 fn flip(dir: &Path, offset: i64, bit: usize) {
@@ -109,6 +109,55 @@ fn only_the_batches_of_the_last_minute_are_read_without_a_check() {
 
     // The second read may have loaded the batch from the disk, so the third is checked too.
     assert_eq!([NOW + 60_000, NOW + 60_001, NOW].map(is_served), [true, false, false]);
+}
+
+#[test]
+fn truncation_at_a_damaged_batch_ends_after_the_batch_before_it() {
+    for bit in 0..64 * 8 {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
+        (0..8).for_each(|offset| follow(&mut log, offset, 0));
+        flip(&dir, 7, bit);
+
+        log.truncate_to(7).unwrap().remove().unwrap();
+
+        assert_eq!((log.log_end_offset(), log.size()), (7, 7 * size() as u64), "bit {bit}");
+    }
+}
+
+#[test]
+fn damaged_timestamp_does_not_make_retention_delete_a_segment() {
+    let temp = temp_dir();
+    let dir = temp.path().join("t-0");
+    let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
+    follow(&mut log, 0, 0);
+    log.close().unwrap();
+    // The largest timestamp is in the bytes 35 to 42. This takes 35 years from it.
+    flip(&dir, 0, 37 * 8);
+
+    let config = LogConfig { retention_ms: 1_000, ..config() };
+    let (mut log, _) = open(&dir, &config, OpenArgs { recovery_point: 1, ..stopped(true) });
+
+    assert!(log.apply_retention(NOW + 1).unwrap().is_empty());
+}
+
+#[test]
+fn batch_with_a_shortened_offset_range_is_noticed_at_startup() {
+    for has_rolled in [false, true] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
+        append(&mut log, 2, 100);
+        has_rolled.then(|| log.roll(NOW).unwrap());
+        log.close().unwrap();
+        // The last offset delta is in the bytes 23 to 26.
+        flip(&dir, 0, 26 * 8);
+
+        let (_, report) = open(&dir, &config(), OpenArgs { recovery_point: 2, ..stopped(true) });
+
+        assert_eq!(report.missing_from, Some(0));
+    }
 }
 
 #[test]

@@ -176,12 +176,11 @@ fn deleted_oldest_segments_are_not_reported_as_missing() {
 }
 
 #[test]
-fn emptied_oldest_segments_are_not_reported_as_missing() {
+fn emptied_oldest_segments_are_reported_as_missing() {
     let temp = temp_dir();
     let dir = written(temp.path());
     [0, 10].into_iter().for_each(|base| cut(&path(&dir, FileKind::Log, base), 0));
-    let log = assert_whole(&dir, &config(), stopped(false));
-    assert_eq!(read_all(&log, 0, 1 << 20).len() / size(), 20);
+    assert_eq!(hole(&dir, &config(), 0), Some(0));
 }
 
 #[test]

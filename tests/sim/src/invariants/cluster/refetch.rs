@@ -20,7 +20,7 @@ pub(crate) struct Refetch {
     /// For each partition, the offset below which the operator has removed its segments.
     removed_below: BTreeMap<String, i64>,
     is_damaged: bool,
-    /// The partitions that have been reassigned to other brokers, or may have missed a tombstone.
+    /// The partitions that have been reassigned to other brokers.
     excused: BTreeSet<String>,
 }
 
