@@ -132,11 +132,8 @@ fn encode_partition(
     if let Some(leader) = leader {
         hinted_leaders.push(leader.id);
     }
-    w.tags(
-        u32::from(result.diverging.is_some())
-            + u32::from(leader.is_some())
-            + u32::from(result.tombstones_from.is_some()),
-    );
+    let tags = [result.diverging.is_some(), leader.is_some(), result.tombstones_from.is_some()];
+    w.tags(tags.into_iter().map(u32::from).sum());
     if let Some((epoch, end_offset)) = result.diverging {
         w.tag(0, |w| {
             w.i32(epoch);

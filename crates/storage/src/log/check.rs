@@ -71,6 +71,17 @@ impl Log {
         })
     }
 
+    /// Corrects the damage that is left after a full validation, which can only be leader epochs.
+    pub(super) fn correct_all_epochs(&self) -> Result<(), StorageError> {
+        for segment in &self.segments {
+            let mut check = self.begin_check(segment.base_offset())?;
+            while !check.is_done() {
+                check.step(segment.size())?.damage.map_or(Ok(()), |offsets| self.correct_epochs(&offsets))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Whether the check was begun on this log, and the log has not been truncated since.
     pub fn is_unchanged_for(&self, check: &SegmentCheck) -> bool {
         self.generation == check.generation && Arc::ptr_eq(&self.dir, &check.dir)

@@ -211,7 +211,7 @@ impl Log {
         Ok(None)
     }
 
-    /// Repairs corrupted leader epochs in the batches within `offsets`. If a batch has a higher epoch than
+    /// Repairs corrupted leader epochs in the batches within `offsets`. If a batch has another epoch than
     /// the checkpoint gives for its offset, the batch's epoch is overwritten on disk with the one from the
     /// checkpoint.
     ///
@@ -225,8 +225,9 @@ impl Log {
             && batch.header.base_offset < offsets.end
         {
             offset = batch.header.next_offset();
-            let epoch = self.epoch_for_offset(batch.header.base_offset).unwrap_or(earliest.epoch);
-            if batch.header.partition_leader_epoch > epoch {
+            let stored = batch.header.partition_leader_epoch;
+            let epoch = self.epoch_for_offset(batch.header.base_offset).unwrap_or(earliest.epoch.min(stored));
+            if stored != epoch && stored != NO_EPOCH {
                 batch.write_epoch(epoch)?;
             }
         }

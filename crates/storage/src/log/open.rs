@@ -99,6 +99,7 @@ impl Log {
         // Sync any indexes that were rebuilt for a segment below the recovery point.
         log.flush(log.synced_offset)?;
         if validates_all {
+            log.correct_all_epochs()?;
             remove(&dir.join(SKIP_DAMAGE_FILE))?;
         }
         Ok((log, report))
@@ -566,7 +567,8 @@ impl Opening {
     /// follows a gap, and differs from the start of that gap by one bit.
     fn judge_last_offset(&self, checked: &mut Checked) -> Result<(), StorageError> {
         let Some(LastGap { offsets, batch }) = checked.last_gap.clone() else { return Ok(()) };
-        let is_suspect = (offsets.start ^ offsets.end).count_ones() == 1;
+        let is_explained = checked.damage.last().is_some_and(|damage| damage.bytes.end == batch.start);
+        let is_suspect = !is_explained && (offsets.start ^ offsets.end).count_ones() == 1;
         if !is_suspect || checked.next_offset == self.args.recovery_point {
             return Ok(());
         }

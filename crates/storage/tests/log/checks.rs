@@ -176,6 +176,22 @@ fn damaged_batch_is_removed_at_startup_only_on_request() {
 }
 
 #[test]
+fn damaged_leader_epoch_is_corrected_on_request() {
+    // Offset 27 has epoch 2, in the bytes 12 to 15. It becomes 3, 0 or negative.
+    for bit in [15 * 8, 15 * 8 + 1, 12 * 8 + 7] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        let whole = read_all(&open(&dir, &config(), stopped(true)).0, 0, 1 << 20);
+        flip(&dir, 27, bit);
+
+        fs::write(dir.join(SKIP_DAMAGE_FILE), "").unwrap();
+        let (log, _) = open(&dir, &config(), stopped(true));
+
+        assert!(read_all(&log, 0, 1 << 20) == whole, "bit {bit}");
+    }
+}
+
+#[test]
 fn raised_base_offset_of_the_last_batch_does_not_move_the_log_end() {
     for (clean_shutdown, recovery_point) in [(true, 40), (false, 40), (false, 35)] {
         let temp = temp_dir();
@@ -188,6 +204,17 @@ fn raised_base_offset_of_the_last_batch_does_not_move_the_log_end() {
         let end = if recovery_point == 40 { 39 } else { 40 + 256 };
         assert_eq!((log.log_end_offset(), report.missing_from), (end, Some(39)));
     }
+}
+
+#[test]
+fn last_batch_is_kept_if_damage_explains_the_gap_before_it() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    flip(&dir, 38, size() * 8 - 1);
+
+    let (log, _) = open(&dir, &config(), OpenArgs { recovery_point: 39, ..stopped(false) });
+
+    assert_eq!((log.log_end_offset(), log.size()), (40, 39 * size() as u64));
 }
 
 #[test]

@@ -88,9 +88,14 @@ fn put_file(dir: &Path, source: &mut Source<'_>, repaired: bool) {
 }
 
 fn open_and_use(dir: &Path, config: LogConfig, args: OpenArgs) {
+    // Without this file, a batch with a wrong leader epoch would stay unreadable.
+    let checked = !args.clean_shutdown && args.recovery_point == 0;
+    if checked {
+        fs::write(dir.join(storage::names::SKIP_DAMAGE_FILE), "").expect("a file in memory");
+    }
+
     let Ok((mut log, _)) = Log::open(dir, config.clone(), args) else { return };
     in_order(&log);
-    let checked = !args.clean_shutdown && args.recovery_point == 0;
     read_all(&log, checked);
     look_up(&log);
     if !append(&mut log) {
