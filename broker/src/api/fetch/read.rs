@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use protocol::{ErrorCode, StrBytes};
 use storage::txn_index::AbortedTxn;
-use storage::{ColdPart, LogSlice, StorageError};
+use storage::{ColdPart, LogSlice, ReadError, StorageError};
 
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
@@ -347,23 +347,16 @@ fn read_one(
     }
 
     // Locate the records, unless that would block this thread on the disk.
-    let read_failed = |state: &mut PartitionState, error| {
-        partition.report_damage(state, &error).unwrap_or_else(|| ctx.replicas.read_failed(partition, &error))
-    };
     let cold = match options.pass {
         ReadPass::Blocking => Ok(None),
         _ => state.log.cold_part(request.fetch_offset, options.max_bytes),
     };
-    let cold = cold.map_err(|error| read_failed(&mut state, error))?;
+    let cold = cold.map_err(|error| read_failed(ctx, partition, &mut state, &error))?;
 
-    let slice = match cold {
-        Some(_) => None,
-        None => {
-            let (offset, bound) = (request.fetch_offset, limits.bound);
-            let slice = partition.read(&mut state, offset, options.max_bytes, bound, options.min_one_batch);
-            Some(slice.map_err(|error| read_failed(&mut state, error))?)
-        }
-    };
+    let (offset, bound) = (request.fetch_offset, limits.bound);
+    let read = || partition.read(&mut state, offset, options.max_bytes, bound, options.min_one_batch);
+    let slice = cold.is_none().then(read).transpose();
+    let slice = slice.map_err(|error| read_failed(ctx, partition, &mut state, &error))?;
 
     // A follower's fetch can advance the high watermark, so record it before reading the offsets for the
     // response.
@@ -389,7 +382,7 @@ fn read_one(
     if limits.bound == ReadBound::LastStableOffset {
         let upper = if slice.len == 0 { request.fetch_offset } else { slice.upper_offset };
         let aborted = state.log.aborted_transactions(request.fetch_offset, upper);
-        result.aborted = Some(aborted.map_err(|error| read_failed(&mut state, error))?);
+        result.aborted = Some(aborted.map_err(|error| read_failed(ctx, partition, &mut state, &error))?);
     }
 
     // Withhold the records from a follower in two cases. A throttled follower outside the ISR gets none while
@@ -402,9 +395,7 @@ fn read_one(
         if would_discard || must_wait {
             return Ok(result);
         }
-
-        let is_compacted = |from: &i64| slice.len > 0 && (*from > 0 || state.settings.log.cleanup_compact);
-        result.tombstones_from = Some(state.log.tombstones_from()).filter(is_compacted);
+        result.tombstones_from = tombstones_from(&state).filter(|_| slice.len > 0);
     }
 
     result.behind = is_behind(&state, request, limits, &slice, result.log_start);
@@ -413,6 +404,21 @@ fn read_one(
     result.to_follower = limits.follower.is_some();
     result.is_held_back = result.to_follower && state.holds_back(request.fetch_offset, &state.view());
     Ok(result)
+}
+
+/// The error code for a failed read.
+fn read_failed(
+    ctx: &Context,
+    partition: &Partition,
+    state: &mut PartitionState,
+    error: &ReadError,
+) -> ErrorCode {
+    partition.report_damage(state, error).unwrap_or_else(|| ctx.replicas.read_failed(partition, error))
+}
+
+/// `None` for a log that is not compacted, and never was.
+fn tombstones_from(state: &PartitionState) -> Option<i64> {
+    Some(state.log.tombstones_from()).filter(|from| *from > 0 || state.settings.log.cleanup_compact)
 }
 
 /// Whether the response must be sent without waiting for more data. [`ReadResult::behind`] lists the cases.
