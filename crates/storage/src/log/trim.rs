@@ -131,10 +131,14 @@ impl Log {
         self.recent = Recent::default();
         self.cancel_swap()?;
 
+        // The log must have a segment even after an error, because a flush may already be queued.
+        let placeholder = Segment::existing(&self.dir, offset, 0, &self.config, 0);
+        let old_segments = std::mem::replace(&mut self.segments, vec![placeholder]);
+
         // Delete the newest segment first, so that a crash leaves a prefix of the log. Deleting the oldest
         // first would advance the log start offset.
         let mut pending_deletion = PendingDeletion::default();
-        for segment in std::mem::take(&mut self.segments).into_iter().rev() {
+        for segment in old_segments.into_iter().rev() {
             self.delete_segment(&segment, &mut pending_deletion)?;
         }
         if pending_deletion.log_bytes > 0 {
@@ -143,7 +147,7 @@ impl Log {
         }
 
         // The creation time does not matter, because an empty segment is never rolled by age.
-        self.segments.push(Segment::create(&self.dir, offset, &self.config, 0)?);
+        self.segments[0] = Segment::create(&self.dir, offset, &self.config, 0)?;
         self.dir_changes += 1;
 
         self.log_start_offset = offset;

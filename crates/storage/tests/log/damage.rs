@@ -150,6 +150,20 @@ fn unreadable_leader_epoch_checkpoint_is_an_error_and_is_not_rebuilt() {
 }
 
 #[test]
+fn flush_after_a_failed_emptying_of_the_log_does_not_panic() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    let mut log = assert_whole(&dir, &config(), stopped(true));
+    follow(&mut log, 40, 2);
+    fs::create_dir(path(&dir, FileKind::Log, 50)).unwrap();
+
+    assert!(log.truncate_fully_and_start_at(50).is_err());
+
+    drop(log.flush(41));
+    assert_eq!((log.segment_count(), log.unsealed_segments()), (1, 0));
+}
+
+#[test]
 fn leader_epoch_above_the_metadata_is_dropped_if_no_batch_has_it() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
