@@ -46,13 +46,17 @@ fn check_produce(properties: &[(&str, &str)], more: &[&str]) {
     Need::Minikafka.require();
     let wanted =
         ["recvfrom", "pwritev", "pwrite64", "sendto", "writev", "sendmsg", "epoll_wait", "epoll_pwait"];
-    let is_wanted = |name: &&str| wanted.contains(name) || more.contains(name);
+    let is_wanted = |name: &&str| wanted.contains(name) || more.contains(name) || *name == "preadv2";
     let others: Vec<_> = counts.iter().filter(|(name, n)| **n >= 50 && !is_wanted(name)).collect();
     assert!(others.is_empty(), "repeats besides: {others:?}");
     let count = |names: &[&str]| names.iter().filter_map(|n| counts.get(n)).sum::<usize>();
     assert!((190..=210).contains(&count(&["pwritev", "pwrite64"])), "one write to the file each: {counts:?}");
     assert!((190..=210).contains(&count(&["sendto", "writev", "sendmsg"])), "one answer each: {counts:?}");
     assert!(count(&["recvfrom"]) <= 620, "a few reads each: {counts:?}");
+    assert!(
+        count(&["preadv2"]) <= 210,
+        "at most one question each whether the log's end is cached: {counts:?}"
+    );
     assert!(count(&["fsync", "fdatasync"]) <= 220, "at most one sync each: {counts:?}");
     node.stop();
 }
