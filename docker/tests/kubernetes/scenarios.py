@@ -612,8 +612,13 @@ def monitoring() -> None:
               kafka topics --create --topic below-minimum --replica-assignment 0:2
               kubectl scale statefulset/kafka --replicas 2; kubectl wait --for delete pod/kafka-2
               kubectl scale statefulset/kafka --replicas 1""")
-        quiet = {"KafkaClusterDown", "KafkaDiskNearlyFull", "KafkaDamagedRecords", "KafkaCertificateExpiring",
-                 "KafkaCertificateExpired"}
+        quiet = {
+            "KafkaClusterDown",
+            "KafkaDiskNearlyFull",
+            "KafkaDamagedRecords",
+            "KafkaCertificateExpiring",
+            "KafkaCertificateExpired",
+        }
         alerts = set(re.findall(r"alert: (\w+)", rules.read_text())) - quiet
         until("all alerts", lambda: {series["metric"]["alertname"] for series in query("ALERTS")} == alerts)
     finally:
