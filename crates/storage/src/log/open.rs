@@ -2,7 +2,7 @@
 //!
 //! After a clean shutdown, only the batch headers near the end of each segment are read ([`super::holes`]).
 //! After a crash, the batches from the recovery point on are also validated in full ([`super::recovery`]). The
-//! earlier batches of that segment are synced, so only their headers are read, to rebuild its indexes.
+//! earlier batches of that segment are synced, so only their headers are read, unless they are in a transaction.
 //!
 //! The rules are in the table "Recovery" of `docs/how-it-works/08-failures.md`.
 

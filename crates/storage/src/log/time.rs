@@ -1,4 +1,4 @@
-//! Lookups by timestamp. A lookup may have to read all batch headers of a segment, so the log's lock is held
+//! Lookups by timestamp. A lookup may have to read a whole segment, so the log's lock is held
 //! only to find out where to read, and not during the read.
 
 use std::ops::Deref;
